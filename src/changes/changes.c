@@ -102,6 +102,7 @@ void changes_want(struct changes *changes)
  * it would go round for ever. */
 static void tell_wanted(const struct changes *changes)
 {
+    ASSERT(changes->wanted_until_ms > changes->shard->timer_ms);
     const struct consensus *consensus = changes->shard->consensus;
     uint64_t left_ms = changes->wanted_until_ms - changes->shard->timer_ms;
     if (consensus->peers == NULL || left_ms <= TELL_MS) {

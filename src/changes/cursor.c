@@ -3,6 +3,7 @@
  */
 #include "changes/cursor.h"
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "changes/changes.h"
 #include "changes/pull.h"
@@ -138,6 +139,8 @@ static void beat_begin(struct cursor *cursor)
 
 static void begin(struct cursor *cursor)
 {
+    /* Once the consumer has a position, starting over would skip commits. */
+    ASSERT(!cursor->has_begun);
     beat_begin(cursor);
     if (cursor->is_from_now) {
         cursor->position = (struct position){ cursor->changes->history, cursor->beat.stamp };
@@ -170,6 +173,7 @@ void cursor_demand_unbroken(struct cursor *cursor)
 void cursor_close(struct cursor *cursor)
 {
     if (cursor != NULL) {
+        ASSERT(cursor->changes->cursors_count > 0);
         list_remove(&cursor->in_changes);
         cursor->changes->cursors_count--;
         puller_deinit(&cursor->puller);
@@ -217,6 +221,9 @@ static enum cursor_result advance(struct cursor *cursor, struct commit *out)
 {
     uint64_t last = cursor->beat.stamp != 0 ? cursor->beat.stamp : UINT64_MAX;
     if (LIKELY(merge_next(cursor->puller.merge, last, out))) {
+        /* A consumer that resumes from its position must miss no commit. */
+        ASSERT(out->position.stamp > cursor->position.stamp);
+        ASSERT(out->position.stamp <= last);
         cursor->position.stamp = out->position.stamp;
         out->position.history = cursor->position.history;
         return CURSOR_COMMIT;

@@ -4,6 +4,7 @@
 #include "changes/merge.h"
 
 #include "base/array.h"
+#include "base/assert.h"
 #include "base/prefetch.h"
 #include "base/stamp.h"
 
@@ -58,6 +59,8 @@ static const char *record_at(const struct queue *queue, uint64_t offset)
 
 static void heap_push(struct merge *merge, struct first first)
 {
+    /* The heap has each partition at most once. */
+    ASSERT(merge->heap_count < merge->count);
     uint32_t at = merge->heap_count++;
     for (; at > 0 && merge->heap[(at - 1) / 2].stamp > first.stamp; at = (at - 1) / 2) {
         merge->heap[at] = merge->heap[(at - 1) / 2];
@@ -86,8 +89,11 @@ static struct place take_first(struct merge *merge)
 {
     uint32_t partition = merge->heap[0].partition;
     struct queue *queue = &merge->queues[partition];
+    ASSERT(queue->head < queue->tail);
     struct place place = { queue->head, partition };
     queue->head += change_size(record_at(queue, queue->head));
+    /* Only whole records lie before the tail (are_records). */
+    ASSERT(queue->head <= queue->tail);
     if (queue->head < queue->tail) {
         const char *next = record_at(queue, queue->head);
         prefetch(next, 3 * (size_t)CACHE_LINE_BYTES);
@@ -149,6 +155,9 @@ void merge_drop_cut(struct merge *merge, uint32_t partition)
 
 static void queue_append(struct merge *merge, struct queue *queue, struct slice bytes)
 {
+    ASSERT(queue->dropped <= queue->head);
+    ASSERT(queue->tail <= queue->dropped + queue->bytes.size);
+    ASSERT(queue->bytes.capacity <= merge->bytes);
     size_t used = queue->head - queue->dropped;
     merge->bytes -= queue->bytes.capacity;
     if (used > 0 && used >= queue->bytes.size - used) {
@@ -209,6 +218,8 @@ bool merge_add(struct merge *merge, uint32_t partition, struct slice bytes,
     }
     queue->marks.through = stamp_later(queue->marks.through, marks->through);
     queue->marks.settled = stamp_later(queue->marks.settled, marks->settled);
+    /* So no record can still arrive below the horizon. */
+    ASSERT(queue->marks.settled <= queue->marks.through);
     merge->has_horizon = false;
     return true;
 }
@@ -230,6 +241,8 @@ uint64_t merge_horizon(struct merge *merge)
 
 static struct change_record record_of(const struct merge *merge, struct place place)
 {
+    /* A part is forgotten before its queue drops its bytes. */
+    ASSERT(place.offset >= merge->queues[place.partition].dropped);
     return change_read(record_at(&merge->queues[place.partition], place.offset));
 }
 

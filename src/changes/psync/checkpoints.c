@@ -3,6 +3,7 @@
  */
 #include "changes/psync/checkpoints.h"
 
+#include "base/assert.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/wire.h"
@@ -92,6 +93,7 @@ static void row_thin(struct checkpoint_row *row)
     uint32_t dropped = 1;
     double least = 1;
     for (uint32_t i = 1; i < last; i++) {
+        ASSERT(points[i - 1].stamp < points[i].stamp);
         double hole = (double)(points[i + 1].stamp - points[i - 1].stamp) /
                       (double)(points[last].stamp - points[i - 1].stamp);
         if (hole < least) {
@@ -109,6 +111,7 @@ void checkpoints_add(struct checkpoints *checkpoints, const struct replication_i
     struct checkpoint_row *row = row_find(checkpoints, id);
     row = row != NULL ? row : row_begin(checkpoints, id);
     row->used = ++checkpoints->additions;
+    ASSERT(row->count < PSYNC_CHECKPOINTS_MAX);
     uint32_t at = row->count;
     while (at > 0 && row->points[at - 1].stamp > point.stamp) {
         at--;

@@ -3,6 +3,7 @@
  */
 #include "changes/psync/full_copy.h"
 
+#include "base/assert.h"
 #include "base/crc64.h"
 #include "base/mem.h"
 #include "base/text.h"
@@ -189,6 +190,8 @@ static void answer_take(struct answer_taker *taker, struct slice resp)
 
 void full_copy_ask(struct full_copy *copy, psync_ask_fn *ask, void *context)
 {
+    /* The copy has one callback, so it asks for one piece at a time. */
+    ASSERT(!copy->is_asking);
     const struct keyspace *keyspace = &copy->shard->keyspace;
     copy->is_asking = true;
     if (copy->filter == RDB_FILTER_FUNCTIONS) {

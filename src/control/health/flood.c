@@ -3,6 +3,7 @@
  */
 #include "control/health/flood.h"
 
+#include "base/assert.h"
 #include "base/endian.h"
 #include "network/peer/peers.h"
 
@@ -36,6 +37,7 @@ static void version_set(struct flood *flood, uint32_t place, uint64_t version)
 
 void flood_put(struct flood *flood, uint32_t place, uint64_t version, struct slice bytes)
 {
+    ASSERT(place <= FLOOD_LIST);
     struct flood_item *item = &flood->items[place];
     item->bytes.size = 0;
     buffer_append_slice(&item->bytes, bytes);

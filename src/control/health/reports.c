@@ -5,6 +5,7 @@
  */
 #include "control/health/reports_internal.h"
 
+#include "base/assert.h"
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/version.h"
@@ -227,6 +228,7 @@ void reports_rebalance(struct reports *reports)
 
 static void own_write(struct cluster *cluster)
 {
+    ASSERT(cluster->reports->flood.self < cluster->reports->flood.count);
     struct reports *reports = cluster->reports;
     struct flood *flood = &reports->flood;
     const struct replica *meta = consensus_replica(cluster->consensus, GROUP_META);

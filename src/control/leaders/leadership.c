@@ -5,6 +5,7 @@
  */
 #include "control/leaders/leadership.h"
 
+#include "base/assert.h"
 #include "base/endian.h"
 #include "base/mem.h"
 #include "control/cluster.h"
@@ -230,6 +231,7 @@ static uint32_t leave_far_groups(struct cluster *cluster, uint32_t budget)
                       LOG_U64("successor_ms", nearer.its_ms));
         }
     }
+    ASSERT(begun <= budget);
     return begun;
 }
 

@@ -3,6 +3,7 @@
  */
 #include "control/leaders/switchover.h"
 
+#include "base/assert.h"
 #include "base/mutant.h"
 #include "base/text.h"
 #include "config/config.h"
@@ -134,6 +135,9 @@ static void judge_held(const struct cluster *cluster)
 
 static void end(struct cluster *cluster)
 {
+    /* A handover that has held clients always tries its transfer. */
+    ASSERT(cluster->switchover.state == SWITCHOVER_TRANSFERRING ||
+           cluster->switchover.state == SWITCHOVER_ANNOUNCED);
     /* Other nodes may have announced a new master of which this one has not heard yet. */
     bool has_switched = cluster->switchover.state == SWITCHOVER_ANNOUNCED ||
                         !replica_is_leader(first_replica(cluster));

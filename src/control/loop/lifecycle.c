@@ -203,6 +203,7 @@ static struct consensus_options options_of(const struct cluster *cluster)
 void cluster_start(struct cluster *cluster, const struct layout *layout,
                    const struct replica_log *logs, uint32_t count)
 {
+    ASSERT(cluster->coordinator == NULL);
     const struct config *config = cluster->config;
     choose_reads(cluster);
     struct consensus_options options = options_of(cluster);

@@ -3,6 +3,7 @@
  */
 #include "control/membership/identity.h"
 
+#include "base/assert.h"
 #include "config/config.h"
 #include "control/cluster.h"
 #include "control/membership/join_wire.h"
@@ -175,6 +176,7 @@ int cluster_refound(struct cluster *cluster)
 
 int cluster_admitted(struct cluster *cluster, const struct join_welcome *welcome)
 {
+    ASSERT(cluster->meta.is_outside);
     struct members before = cluster->members;
     cluster->members = welcome->members;
     cluster->members.upgraded_to = welcome->cluster_version;

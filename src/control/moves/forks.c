@@ -3,6 +3,7 @@
  */
 #include "control/moves/forks.h"
 
+#include "base/assert.h"
 #include "base/mutant.h"
 #include "config/config.h"
 #include "control/cluster.h"
@@ -52,6 +53,8 @@ static bool is_copied(const struct replica *replica)
 
 static void copy_begin(struct cluster *cluster)
 {
+    ASSERT(cluster->forks.copy == NULL);
+    ASSERT(cluster->data_dir != NULL);
     struct forks *forks = &cluster->forks;
     for (uint32_t i = 0; i < cluster->consensus->count; i++) {
         struct replica *replica = cluster->consensus->replicas[i];
@@ -94,6 +97,7 @@ void forks_step(struct cluster *cluster)
 static void give_up_data(struct cluster *cluster, struct replica *replica,
                          const struct member *leader)
 {
+    ASSERT(replica->group != GROUP_META);
     if (cluster->data_dir == NULL || is_copied(replica) || MUTANT(MUT_FORK_DISCARDED)) {
         if (leader != NULL) {
             removal_forget(cluster, replica, leader);

@@ -252,6 +252,8 @@ static bool has_open_file(const struct cluster *cluster, uint32_t group)
 /* The log says that the replica is vacated: its partitions and their files go. */
 static void empty(struct cluster *cluster, struct replica *replica)
 {
+    ASSERT(replica->is_vacated);
+    ASSERT(replica->group != GROUP_META);
     struct removal *removal = cluster->removal;
     replica->is_purging = removal->dir != NULL;
     for (uint32_t i = 0; i < replica->width; i++) {
@@ -363,6 +365,10 @@ static void submit(struct cluster *cluster, enum purge_state state, enum io_file
                    const char *path)
 {
     struct removal *removal = cluster->removal;
+    ASSERT(!removal->is_busy);
+    /* A round lists the directory once, unlinks files, and ends with a sync. */
+    ASSERT((removal->state == PURGE_IDLE) == (state == PURGE_LIST));
+    ASSERT(removal->state != PURGE_SYNC_DIR);
     removal->state = state;
     removal->op = (struct io_file_op){
         .kind = kind, .path = path, .list = &removal->names, .owner = removal

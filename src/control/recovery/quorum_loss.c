@@ -6,6 +6,7 @@
  */
 #include "control/recovery/quorum_loss.h"
 
+#include "base/assert.h"
 #include "base/endian.h"
 #include "base/features.h"
 #include "base/mem.h"
@@ -248,6 +249,8 @@ static bool members_sort(struct cluster *cluster, const struct node_set *named,
                          struct buffer *error)
 {
     struct quorum_loss *loss = cluster->loss;
+    ASSERT(loss->state == LOSS_IDLE);
+    ASSERT(loss->witnesses_count == 0);
     loss->lost.count = 0;
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         const struct member *member = &cluster->members.items[i];
@@ -309,6 +312,9 @@ bool quorum_loss_begin(struct cluster *cluster, const struct node_set *named, st
 /* `id`: of a node that the text goes on with; or "". */
 static void fail(struct quorum_loss *loss, const char *text, const char *id)
 {
+    ASSERT(loss->state != LOSS_IDLE);
+    /* A command fails at most once. */
+    ASSERT(loss->error.size == 0);
     buffer_printf(&loss->error, "%s%s", text, id);
     buffer_append_byte(&loss->error, '\0');
     command_end(loss);
@@ -354,6 +360,8 @@ static bool plan_make(struct cluster *cluster, struct buffer *orders, struct buf
     mem_free(loss->plan);
     loss->plan = mem_zalloc((cluster->consensus->partitions + 1) * sizeof(*loss->plan));
     for (uint32_t i = 0; i < loss->witnesses_count; i++) {
+        /* A silent witness might have the best log. */
+        ASSERT(loss->witnesses[i].report.size > 0);
         survivors[i].node = loss->witnesses[i].node;
         survivors[i].incarnation = loss->witnesses[i].incarnation;
         reports[i] = buffer_slice(&loss->witnesses[i].report);
@@ -440,6 +448,7 @@ static void losses_send(const struct cluster *cluster, struct slice losses)
 
 static void orders_send(struct cluster *cluster, const struct buffer *orders)
 {
+    ASSERT(cluster->loss->state == LOSS_ASKING);
     struct quorum_loss *loss = cluster->loss;
     struct buffer body = { 0 };
     for (uint32_t i = 0; i < loss->witnesses_count; i++) {
@@ -544,6 +553,7 @@ static void asking_step(struct cluster *cluster)
 
 static void ordered_step(struct cluster *cluster)
 {
+    ASSERT(cluster->loss->plan != NULL);
     struct quorum_loss *loss = cluster->loss;
     bool is_done = still_listed(cluster, &loss->lost) == NULL;
     for (uint32_t i = 0; is_done && i < cluster->consensus->count; i++) {

@@ -4,6 +4,7 @@
 #include "partition/tier/log_ahead.h"
 
 #include "base/array.h"
+#include "base/assert.h"
 #include "base/mutant.h"
 #include "base/order.h"
 #include "partition/shard.h"
@@ -30,10 +31,13 @@ void log_ahead_sweep(struct log_ahead *ahead, struct shard *shard, const struct 
         if (cold_reads_are_done(reads, awaited->ticket)) {
             consensus_touch(shard->consensus,
                             consensus_replica(shard->consensus, awaited->partition));
+            ASSERT(awaited->keys <= ahead->keys);
             ahead->keys -= awaited->keys;
             *awaited = ahead->awaited[--ahead->count];
         }
     }
+    /* Keys that stayed counted would throttle reading ahead for good. */
+    ASSERT((ahead->count == 0) == (ahead->keys == 0));
 }
 
 /* ── what an entry needs ─────────────────────────────────────────────────────────────────────── */
@@ -106,6 +110,8 @@ static void look_at_replica(struct shard *shard, struct replica *replica)
     }
     replica->looked_index = index;
     if (first != 0) {
+        /* Applying stops before this entry, so it must still lie ahead. */
+        ASSERT(first > replica->applied);
         uint32_t keys = (uint32_t)(looking.keys.size / sizeof(struct cold_key));
         uint32_t ticket = cold_reads_ask(&shard->tier->reads, &looking.keys, /* is_urgent= */ true);
         ARRAY_RESERVE(ahead->awaited, ahead->count, ahead->capacity, 16);

@@ -3,6 +3,7 @@
  */
 #include "partition/tier/tier.h"
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/order.h"
@@ -250,6 +251,7 @@ static uint64_t excused_of(const struct tier *tier)
 /* True: writes have waited, and need not any more. */
 static bool judge(struct tier *tier)
 {
+    ASSERT(tier->saving_percent <= 100);
     uint64_t unsaved = tier->is_on ? tier->counts.values.unsaved_bytes : 0;
     uint64_t eighth = eighth_of(tier);
     uint64_t ahead = min_u64(tier->saving_bytes, eighth / 4 * 3) / 100;
@@ -325,6 +327,8 @@ static bool may_drain(const struct tier *tier)
 
 static void drain(struct tier *tier)
 {
+    ASSERT(!tier->is_on);
+    ASSERT(tier->drain.partition < tier->shard->keyspace.count);
     struct draining draining = { .partition = tier->drain.partition };
     const struct kv *kv = tier->shard->keyspace.partitions[draining.partition];
     if (kv_tier_stats(kv) == NULL ||
@@ -444,6 +448,7 @@ void tier_note_saving(struct tier *tier, uint32_t partition, uint32_t percent)
 
 void tier_note_saved(struct tier *tier, uint32_t partition, int error)
 {
+    ASSERT(partition < tier->shard->keyspace.count);
     /* After the disk's pause another partition is tried first: a smaller one may fit. */
     uint64_t retry_ms = tier->shard->timer_ms + RETRY_MS;
     bool has_bad_value = error == -EHWPOISON;

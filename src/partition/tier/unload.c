@@ -3,6 +3,7 @@
  */
 #include "partition/tier/unload.h"
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "partition/locks.h"
@@ -56,6 +57,7 @@ void unloader_deinit(struct unloader *unloader)
 
 static uint32_t *ghost_of(const struct unloader *unloader, uint64_t hash)
 {
+    ASSERT(unloader->ghosts_count > 0);
     return &unloader->ghosts[hash & (unloader->ghosts_count - 1)];
 }
 
@@ -98,6 +100,7 @@ void unloader_note_load(struct unloader *unloader, struct cold_key key, uint64_t
     if (unloader->tail - unloader->head == unloader->capacity) {
         queue_grow(unloader);
     }
+    ASSERT(unloader->tail - unloader->head < unloader->capacity);
     unloader->queue[unloader->tail++ & (unloader->capacity - 1)] =
         (struct on_probation){ key.hash, key.partition, (uint32_t)bytes, ticket };
     unloader->queue_bytes += bytes;
@@ -105,7 +108,9 @@ void unloader_note_load(struct unloader *unloader, struct cold_key key, uint64_t
 
 static struct on_probation queue_take(struct unloader *unloader)
 {
+    ASSERT(unloader->head != unloader->tail);
     struct on_probation first = unloader->queue[unloader->head++ & (unloader->capacity - 1)];
+    ASSERT(first.bytes <= unloader->queue_bytes);
     unloader->queue_bytes -= first.bytes;
     return first;
 }

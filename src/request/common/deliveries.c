@@ -3,6 +3,7 @@
  */
 #include "request/common/deliveries.h"
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/text.h"
@@ -227,6 +228,7 @@ struct arrivals deliveries_take_arrived(struct dispatch *dispatch)
     size_t looks = MUTANT(MUT_SETTLED_AT_ONCE) ? 0 : GRACE_LOOKS;
     struct arrivals oldest = all->arrived[looks];
     ASSERT(oldest.names.size <= all->arrived_bytes);
+    ASSERT(oldest.names.size % UNSETTLED_KEY_BYTES == 0);
     all->arrived_bytes -= oldest.names.size;
     memmove(all->arrived + 1, all->arrived, looks * sizeof(oldest));
     all->arrived[0] = arrivals_begin(dispatch);
@@ -277,6 +279,7 @@ void deliveries_free(struct dispatch *dispatch)
     for (size_t i = 0; i < ARRAY_COUNT(all->arrived); i++) {
         buffer_free(&all->arrived[i].names);
     }
+    ASSERT(list_is_empty(&all->all));
     mem_free(all);
     dispatch->deliveries = NULL;
 }

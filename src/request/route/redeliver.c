@@ -3,6 +3,7 @@
  */
 #include "request/route/redeliver.h"
 
+#include "base/assert.h"
 #include "base/grid.h"
 #include "base/list.h"
 #include "base/mem.h"
@@ -126,6 +127,8 @@ static void probe_answer(struct redeliver_errand *probe)
 
 static void probe_judge(struct redeliver_errand *probe)
 {
+    /* Only a probe can be in doubt. */
+    ASSERT(probe->verb == PROBE);
     if (server_stats(probe->dispatch->server)->given_up != probe->given_up) {
         probe->state = ERRAND_OVER;
     } else if (probe->dispatch->shard->timer_ms >= probe->verdict_ms) {
@@ -158,6 +161,9 @@ static bool is_to_settle(enum verb verb)
 static struct redeliver_errand *errand_add(struct dispatch *dispatch, enum verb verb,
                                            struct slice names, struct slice key)
 {
+    ASSERT(names.size > 0);
+    ASSERT(names.size % UNSETTLED_KEY_BYTES == 0);
+    ASSERT(names.size / UNSETTLED_KEY_BYTES <= (verb == RETURN ? 1 : ERRAND_RECORDS_MAX));
     struct shard *shard = dispatch->shard;
     struct redeliver_errand *errand = mem_alloc(sizeof(*errand) + names.size + key.size);
     *errand = (struct redeliver_errand){
@@ -180,6 +186,7 @@ static struct redeliver_errand *errand_add(struct dispatch *dispatch, enum verb 
 
 static void errand_send(struct dispatch *dispatch, struct redeliver_errand *errand)
 {
+    ASSERT(errand->state == ERRAND_DUE);
     static const char *const verbs[] = { "settle", "renew", "return", "renew" };
     uint32_t count = errand->verb == PROBE ? 1 : errand->count;
     const struct command *command = command_at(COMMAND_ID_redeliver);
