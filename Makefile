@@ -221,6 +221,10 @@ $(B)/libnode.a: $(B)/src/node/page.o
 
 # Programs: main.c is no part of its layer's library, so that tests have a main of their own.
 $(patsubst %,$(B)/src/%.o,node/main node/host cli/cli): DEFS := -DMINIDB_REVISION='"$(REVISION)"'
+# A crash has to name the right commit, also if that commit has not changed main.c.
+$(B)/src/node/main.o: $(B)/revision
+$(B)/revision: FORCE
+	@mkdir -p $(@D); echo $(REVISION) | cmp -s - $@ || echo $(REVISION) > $@
 $(B)/minidb: $(B)/src/node/main.o $(call link,node)
 	$(Q)$(CC) $(FLAGS) $^ $(LDFLAGS) $(LDLIBS) -o $@
 $(B)/minidb-cli: $(B)/src/cli/cli.o $(call link,cli)

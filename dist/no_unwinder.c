@@ -1,7 +1,8 @@
 /*
  * no_unwinder.c — for the tarball: jemalloc's heap profiler finds every stack empty.
  *
- * Nothing else unwinds a stack, and gcc's own unwinder would need glibc 2.35, which RHEL 9 lacks.
+ * gcc's own unwinder would need glibc 2.35, which RHEL 9 lacks.  The report of a crash uses the
+ * machine's libgcc_s, if there is one.
  */
 #include <unwind.h>
 

@@ -138,9 +138,9 @@ def event_problems() -> Iterator[str]:
     for path in sorted(glob.glob("src/**/*.c", root_dir=ROOT, recursive=True)):
         source = read(path)
         unused = unused - set(re.findall(r'"(\w+)"', source))
-        for call in re.finditer(r"\blog_(event|write|last_words)(?=\()", source):
+        for call in re.finditer(r"\blog_(event|write|last_words|last_line)(?=\()", source):
             words = arguments(source, call.end())
-            level, event = ("", words[1]) if call[1] == "last_words" else words[1:3]
+            level, event = ("", words[1]) if call[1].startswith("last") else words[1:3]
             names = re.findall(r'"(\w+)"', event) if level != "LOG_DEBUG" else []
             for name in names[:1] if level.endswith(": LOG_DEBUG") else names:
                 if name not in listed:

@@ -50,6 +50,7 @@ BANNED = [
     (r"(?<![>.\w])(rand|srand|random|drand48|time|gettimeofday|localtime|gmtime|ctime)\s*\(",
      STRICT, set(), "base/prng.h and the clock of io.h"),
     (r"\b(alloca|setjmp|longjmp|system|popen)\s*\(", STRICT, set(), "nothing"),
+    (r"\bpthread_create\s*\(", ("src/io/",), {"src/io/linux/io_spawn.c"}, "io_spawn"),
     (r"\bgoto\b", STRICT, set(), "early returns"),
     (r"\bconsensus [!=]= NULL", STRICT, set(), "its replicas: a lone node has them, too"),
 ]
@@ -173,7 +174,8 @@ def check_types(tidy, path, lines):
 
 # What a signal handler can reach has nowhere else to be.
 MUTABLE_STATICS = {"src/node/main.c": {"stop_signals", "stop_signal", "wants_files_reopened",
-                                       "has_told", "signal_io", "signal_log", "signal_node"}}
+                                       "signal_io", "signal_log", "signal_node"},
+                   "src/io/linux/io_crash.c": {"crash"}}
 STATIC = re.compile(r"^static (?!const\b|inline\b)[\w\s\*]*?\b(\w+)(\[[^\]]*\])*\s*(=|;)")
 
 

@@ -12,7 +12,8 @@ COPY . .
 ARG COMMIT=
 RUN make -j"$(nproc)" ${COMMIT:+"COMMIT=$COMMIT"} all \
  && install -D -t /out build/minidb build/minidb-cli \
- && strip --strip-debug /out/* \
+ && objcopy --compress-debug-sections /out/minidb \
+ && strip --strip-debug /out/minidb-cli \
  && install dist/offsite.sh /out/minidb-offsite \
  && for name in member readyz shrink; do install dist/container/$name.sh /out/minidb-$name; done
 

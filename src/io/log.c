@@ -12,6 +12,8 @@
 #include "base/buffer.h"
 #include "base/mem.h"
 #include "base/text.h"
+#include "io/linux/io_spawn.h"
+#include "io/log_last.h"
 #include "io/log_recent.h"
 #include "io/log_repeats.h"
 
@@ -19,7 +21,6 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <time.h>
@@ -71,13 +72,7 @@ static int file_open(const char *path)
 
 static int thread_start(struct log *log)
 {
-    /* Signals belong to the main thread. */
-    sigset_t all;
-    sigset_t before;
-    (void)sigfillset(&all);
-    (void)pthread_sigmask(SIG_SETMASK, &all, &before);
-    int error = pthread_create(&log->thread, NULL, writer_run, log);
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    int error = io_spawn(&log->thread, writer_run, log);
     if (error == 0) {
         (void)pthread_setname_np(log->thread, "minidb-log");
     }
@@ -459,29 +454,22 @@ static void wait_for_writer(const struct log *log)
     }
 }
 
-void log_last_words(struct log *log, const char *event, const char *text)
+void log_last_line(struct log *log, const char *event, const struct log_field *fields)
 {
-    char time_text[LOG_TIME_BYTES];
-    char reason[512];
-    char line[768];
     if (log == NULL || log->ring == NULL) {
         return;
     }
-    size_t size = 0;
-    for (; text[size] != '\0' && size + 1 < sizeof(reason); size++) {
-        bool is_plain = text[size] >= ' ' && text[size] != '"' && text[size] != '\\';
-        reason[size] = is_plain ? text[size] : '\'';
-    }
-    reason[size] = '\0';
+    /* The longest line and one more field fit, so the buffer never asks for memory. */
+    char room[2 * LOG_LINE_BYTES_MAX];
+    struct buffer line = { .data = room, .capacity = sizeof(room) };
     wait_for_writer(log);
-    log_time_write(clock_now_ms(log), time_text);
-    bool is_json = atomic_load_explicit(&log->format, memory_order_relaxed) == LOG_JSON;
-    int length = snprintf(
-        line, sizeof(line),
-        is_json ? "{\"time\":\"%s\",\"level\":\"error\",\"event\":\"%s\",\"reason\":\"%s\"}\n"
-                : "time=%s level=error event=%s reason=\"%s\"\n",
-        time_text, event, reason);
-    write_fully(log->fd, line, (size_t)length);
+    line_format(log, &line, LOG_ERROR, event, fields);
+    write_fully(log->fd, line.data, line.size);
+}
+
+void log_last_words(struct log *log, const char *event, const char *text)
+{
+    log_last_line(log, event, (const struct log_field[]){ LOG_STR("reason", text), LOG_END });
 }
 
 /* ── lines ───────────────────────────────────────────────────────────────────────────────────── */

@@ -4,13 +4,13 @@
  * Exit status: 0 after a clean stop; 1 when it cannot start or the disk failed; 2 for wrong usage;
  * 3 from --check when the data directory is damaged.
  */
-#include "base/assert.h"
 #include "base/mem.h"
 #include "base/thresholds.h"
 #include "base/version.h"
 #include "config/config_tls.h"
 #include "io/io.h"
 #include "io/io_chaos.h"
+#include "io/linux/io_crash.h"
 #include "io/linux/io_usage.h"
 #include "io/log.h"
 #include "io/threads/io_threads.h"
@@ -29,18 +29,16 @@
 
 enum {
     EXIT_USAGE = 2,
-    CRASH_LIMIT_S = 2,      /* the crash handler may hang: the process is in any state */
     CRASH_WAIT_US = 100000, /* a peer that writes to a dead process drops the link, unread */
 };
 
 static int serve(struct config *config);
 static int check(int argc, char **argv);
 
-/* What a signal handler can reach: the only mutable state outside the node. */
+/* What a signal handler can reach. */
 static volatile sig_atomic_t stop_signals;
 static volatile sig_atomic_t stop_signal; /* the last one */
 static volatile sig_atomic_t wants_files_reopened;
-static volatile sig_atomic_t has_told; /* why the process ends */
 static struct io *signal_io;
 static struct log *signal_log;
 static struct node *signal_node; /* while it runs */
@@ -201,13 +199,6 @@ static void on_hangup_signal(int signal_number)
     io_wake(signal_io);
 }
 
-/* What ends the process stands in its log, too. */
-void panic_tell(const char *what)
-{
-    has_told = 1;
-    log_last_words(signal_log, "crashed", what);
-}
-
 static void name_current_request(void)
 {
     struct node *node = signal_node;
@@ -215,38 +206,8 @@ static void name_current_request(void)
         return;
     }
     signal_node = NULL;
-    (void)alarm(CRASH_LIMIT_S);
     if (node_name_crash(node)) {
         (void)usleep(CRASH_WAIT_US);
-    }
-    (void)alarm(0);
-}
-
-/* The signal comes again as this returns, and then ends the process as it would have. */
-static void on_crash_signal(int signal_number)
-{
-    if (!has_told) {
-        has_told = 1;
-        log_last_words(signal_log, "crashed", strsignal(signal_number));
-    }
-    name_current_request();
-    (void)raise(signal_number);
-}
-
-/* A sanitizer has handlers of its own, which say more. */
-static void catch_crashes(void)
-{
-    static const int signals[] = { SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT };
-    static char stack[64 << 10]; /* the usual one may be what has run out */
-    stack_t other = { .ss_sp = stack, .ss_size = sizeof(stack) };
-    struct sigaction crash = { .sa_handler = on_crash_signal,
-                               .sa_flags = (int)(SA_RESETHAND | SA_ONSTACK) };
-    (void)sigaltstack(&other, NULL);
-    for (size_t i = 0; i < ARRAY_COUNT(signals); i++) {
-        struct sigaction before;
-        if (sigaction(signals[i], NULL, &before) == 0 && before.sa_handler == SIG_DFL) {
-            (void)sigaction(signals[i], &crash, NULL);
-        }
     }
 }
 
@@ -255,7 +216,7 @@ static void catch_signals(struct io *io, struct log *log)
 {
     signal_io = io;
     signal_log = log;
-    catch_crashes();
+    io_crash_catch(log, MINIDB_REVISION, name_current_request);
     struct sigaction stop = { .sa_handler = on_stop_signal };
     struct sigaction hangup = { .sa_handler = on_hangup_signal };
     (void)sigaction(SIGTERM, &stop, NULL);
@@ -268,6 +229,7 @@ static void catch_signals(struct io *io, struct log *log)
 static void ignore_signals(void)
 {
     signal_log = NULL;
+    io_crash_forget_log();
     (void)signal(SIGTERM, SIG_IGN);
     (void)signal(SIGINT, SIG_IGN);
     (void)signal(SIGHUP, SIG_IGN);

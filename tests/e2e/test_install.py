@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """What `make install`, `make deb` and `make dist` make: programs, manual, service, packages."""
 
+import contextlib
 import glob
 import os
 import re
@@ -74,6 +75,20 @@ def files_below(root):
 
 def settings(unit, name):
     return re.findall(rf"(?m)^{name}=(.*)", unit)
+
+
+def assert_a_crash_leads_to_lines(test, server, program):
+    """The server runs `program` with --chaos yes."""
+    test.assertEqual(server.command("FAULT", "CRASH", "fatal"), b"OK")
+    with contextlib.suppress(OSError):
+        server.command("SET", "fatal", 1)
+    server.process.wait(harness.WAIT_S)
+    server.kill()
+    [(revision, stack)] = re.findall(r'event=crashed .* revision=(\w+) stack="(.*)"', server.log())
+    test.assertIn(f"({revision})", run(program, "--version").stdout)
+    line = run("grep", "-n", "on purpose", "src/partition/current.c").stdout.split(":")[0]
+    test.assertRegex(run("addr2line", "-fipe", program, *stack.split()).stdout,
+                     rf"(?s)src/partition/current.c:{line}\b.*main at [^\n]*src/node/main.c:\d")
 
 
 def setUpModule():
@@ -337,11 +352,12 @@ class Elsewhere(harness.TestCase):
                        cwd=os.path.dirname(tarball))
         run("tar", "-xf", tarball, "-C", self.home, "--strip-components=1")
         with Confined(["--bind", self.home, "/a b"], "/a b/bin/minidb", "/a b/minidb.conf",
-                      "--data-dir", "/a b/data") as server:
+                      "--data-dir", "/a b/data", "--chaos", "yes") as server:
             result = run(*server.root, "/a b/bin/minidb-cli", str(server.port), "EVAL",
                          "return redis.call('SET', 'k', bit.tohex(255))", "0")
             self.assertEqual((result.stdout, result.stderr), ("OK\n", ""))
             self.assertEqual(server.command("GET", "k"), b"000000ff")
+            assert_a_crash_leads_to_lines(self, server, f"{self.home}/bin/minidb")
         if os.confstr("CS_GNU_LIBC_VERSION") == "glibc 2.36":       # as INSTALL.md says
             self.assertIn("glibc 2.34 or later", run("cat", f"{self.home}/README").stdout)
         licences = "\n".join(files_below(f"{self.home}/licenses"))
@@ -374,6 +390,9 @@ class Packages(harness.TestCase):
             run("dpkg-deb", "-e", server, control)
             with open(os.path.join(control, "conffiles"), encoding="utf-8") as file:
                 self.assertEqual(file.read(), "/etc/minidb/minidb.conf\n")
+            run("dpkg-deb", "-x", server, control)
+            with harness.Server("--chaos", "yes", program=f"{control}/usr/bin/minidb") as node:
+                assert_a_crash_leads_to_lines(self, node, node.program)
 
 
 if __name__ == "__main__":

@@ -7,6 +7,7 @@ does not exist.  Who measures the files waits there until somebody writes to it.
 """
 import json
 import os
+import pathlib
 import re
 import resource
 import signal
@@ -232,6 +233,18 @@ class End(harness.TestCase):
         server.start()
         self.assertEqual(server.stop(signal.SIGINT), 0)
         self.assertIn("event=signal name=Interrupt", "\n".join(self.lines(server)))
+
+    @unittest.skipIf("asan" in harness.MINIDB, SANITIZER)
+    def test_a_signal_in_another_thread(self):
+        server = self.server().start()
+        pid = server.process.pid
+        [thread] = [int(task.name) for task in pathlib.Path(f"/proc/{pid}/task").iterdir()
+                    if (task / "comm").read_text() == "minidb-log\n"]
+        os.kill(thread, signal.SIGBUS)      # The kernel prefers the thread that is named.
+        self.assertEqual(server.process.wait(30), -signal.SIGBUS)
+        stack = self.lines(server)[-1].split('stack="')[1].rstrip('"').split()
+        self.assertIn(b"writer_run",
+                      subprocess.check_output(["addr2line", "-fie", server.program, *stack]))
 
     @unittest.skipIf("asan" in harness.MINIDB, SANITIZER)
     def test_no_memory(self):

@@ -220,7 +220,7 @@ SPEC_ASAN = Stage("spec asan", suites(SPECS, "build/asan/minidb", STDIO("asan"))
 # What has threads; not what runs on the simulated machine, which has none.
 UNIT_TSAN = Stage("unit tsan", units("tsan"), 600, TSAN).keeping(
     lambda test: test.label.startswith("tests/io/")).without(
-        names("io_sim io_sim_disk io_tls", "", "_test"))
+        names("io_crash io_sim io_sim_disk io_tls", "", "_test"))
 FUZZERS = Stage("fuzz", check("fuzz", *make(*FUZZ, "fuzz-run"),
                               needs=("fuzz-build", "build/fuzz-clang/minidb")), 900, FUZZ)
 SAMPLE = () if IS_SOAK else ("--sample", TURN)

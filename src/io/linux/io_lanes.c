@@ -8,9 +8,9 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "io/linux/io_spawn.h"
 
 #include <pthread.h>
-#include <signal.h>
 #include <stdbool.h>
 
 /* ── one thread ──────────────────────────────────────────────────────────────────────────────── */
@@ -34,12 +34,7 @@ struct io_thread *io_thread_begin(void (*run)(void *argument), void *argument)
 {
     struct io_thread *thread = mem_zalloc(sizeof(*thread));
     *thread = (struct io_thread){ .run = run, .argument = argument, .arena = mem_arena() };
-    sigset_t all;
-    sigset_t before;
-    (void)sigfillset(&all);
-    (void)pthread_sigmask(SIG_SETMASK, &all, &before);
-    int failed = pthread_create(&thread->thread, NULL, thread_main, thread);
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    int failed = io_spawn(&thread->thread, thread_main, thread);
     if (failed != 0) {
         mem_free(thread);
         return NULL;

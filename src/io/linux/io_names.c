@@ -8,12 +8,12 @@
 #include "base/assert.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "io/linux/io_spawn.h"
 
 #include <errno.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdbool.h>
 #include <string.h>
 #include <time.h>
@@ -143,18 +143,13 @@ static void *lookup_main(void *argument)
 static void lookup_start(struct io_names *names, struct name *name)
 {
     pthread_t thread;
-    sigset_t all;
-    sigset_t before;
     struct question *question = mem_zalloc(sizeof(*question));
     question->names = names;
     memcpy(question->host, name->host, sizeof(question->host));
     name->is_asked = true;
     name->asked_ns = now_ns();
     names->references += 1;
-    (void)sigfillset(&all);
-    (void)pthread_sigmask(SIG_SETMASK, &all, &before); /* signals are the main thread's business */
-    int failed = pthread_create(&thread, NULL, lookup_main, question);
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    int failed = io_spawn(&thread, lookup_main, question);
     if (failed == 0) {
         (void)pthread_detach(thread);
         return;

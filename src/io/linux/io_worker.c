@@ -22,9 +22,9 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "io/linux/io_file.h"
+#include "io/linux/io_spawn.h"
 
 #include <pthread.h>
-#include <signal.h>
 #include <stdatomic.h>
 #include <sys/resource.h>
 #include <unistd.h>
@@ -178,12 +178,7 @@ static struct io_file_op *lane_pop(struct lane *lane)
 /* Only the submitting thread starts threads, so threads_count needs no lock. */
 static void lane_start_thread(struct lane *lane)
 {
-    sigset_t all;
-    sigset_t before;
-    (void)sigfillset(&all);
-    (void)pthread_sigmask(SIG_SETMASK, &all, &before); /* signals are the main thread's business */
-    int failed = pthread_create(&lane->threads[lane->threads_count], NULL, worker_main, lane);
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    int failed = io_spawn(&lane->threads[lane->threads_count], worker_main, lane);
     if (failed == 0) {
         lane->threads_count += 1;
         return;

@@ -7,8 +7,8 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "io/io_backend.h"
+#include "io/linux/io_spawn.h"
 
-#include <signal.h>
 #include <string.h>
 
 enum { GATHERED_MAX = 24 }; /* receives: more would keep the loop waiting */
@@ -181,11 +181,7 @@ struct io_helper *io_helper_start(struct io *io, struct io *loop)
     io_mailbox_init(&thread->orders);
     io_mailbox_init(&thread->news);
     (void)sem_init(&thread->room, /* between processes= */ 0, 0);
-    sigset_t all, before; /* signals are for the loop's thread */
-    (void)sigfillset(&all);
-    (void)pthread_sigmask(SIG_SETMASK, &all, &before);
-    int failed = pthread_create(&thread->id, NULL, thread_main, thread);
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    int failed = io_spawn(&thread->id, thread_main, thread);
     if (failed != 0) {
         io_helper_free(thread);
         return NULL;

@@ -120,10 +120,11 @@ TEST(last_words)
 {
     static const char *const expected[] = {
         "time=2026-01-31T12:00:00.123Z level=error event=before\n"
-        "time=2026-01-31T12:00:00.123Z level=error event=crashed reason=\"x.c:1: s[0] == 'a'\"\n",
+        "time=2026-01-31T12:00:00.123Z level=error event=crashed reason=\"x.c:1: s[0] == "
+        "\\\"a\\\"\"\n",
         "{\"time\":\"2026-01-31T12:00:00.123Z\",\"level\":\"error\",\"event\":\"before\"}\n"
         "{\"time\":\"2026-01-31T12:00:00.123Z\",\"level\":\"error\",\"event\":\"crashed\","
-        "\"reason\":\"x.c:1: s[0] == 'a'\"}\n",
+        "\"reason\":\"x.c:1: s[0] == \\\"a\\\"\"}\n",
     };
     for (size_t i = 0; i < ARRAY_COUNT(expected); i++) {
         struct sink sink;

@@ -1,0 +1,114 @@
+/*
+ * io_crash.c — see io_crash.h.
+ *
+ * The handler can be entered again: by abort() after an assertion, or because the unwinder has
+ * crashed.  It then goes on with the steps that have not begun.
+ */
+#include "io/linux/io_crash.h"
+
+#include "base/assert.h"
+#include "base/version.h"
+#include "io/linux/io_spawn.h"
+#include "io/linux/io_stack.h"
+#include "io/log_last.h"
+
+#include <stdatomic.h>
+#include <unistd.h>
+
+/* The process is in any state, so the handler may hang.  An alarm ends it after this time. */
+enum { CRASH_LIMIT_S = 3 };
+
+struct crash {
+    struct log *log;
+    const char *revision;
+    void (*last_act)(void);
+    /* Only the thread that has crashed first uses the fields after this one. */
+    _Atomic(pid_t) thread;
+    const char *volatile reason;
+    volatile sig_atomic_t first_signal, is_logged;
+    struct io_stack stack;
+};
+
+static struct crash crash;
+
+/* Any later thread stays here until the first has ended the process. */
+static void crash_enter(void)
+{
+    pid_t first = 0;
+    while (!atomic_compare_exchange_strong(&crash.thread, &first, gettid()) && first != gettid()) {
+        first = 0;
+        (void)pause();
+    }
+    (void)alarm(CRASH_LIMIT_S);
+}
+
+static void crash_log(const char *reason, const void *context)
+{
+    if (crash.reason == NULL) {
+        crash.reason = reason;
+        io_stack_walk(context, &crash.stack);
+        io_stack_unwind(&crash.stack);
+    }
+    if (!crash.is_logged) {
+        crash.is_logged = 1;
+        char stack[LOG_TEXT_BYTES_MAX];
+        io_stack_write(&crash.stack, stack, sizeof(stack));
+        const struct log_field fields[] = { LOG_STR("reason", crash.reason),
+                                            LOG_STR("version", MINIDB_VERSION),
+                                            LOG_STR("revision", crash.revision),
+                                            LOG_STR("stack", stack), LOG_END };
+        log_last_line(crash.log, "crashed", fields);
+    }
+}
+
+void panic_tell(const char *what)
+{
+    if (crash.log != NULL) {
+        crash_enter();
+        crash_log(what, /* context= */ NULL);
+    }
+}
+
+/* The first signal comes again as this returns. */
+static void on_signal(int number, siginfo_t *details, void *context)
+{
+    (void)details;
+    crash_enter();
+    crash.first_signal = crash.first_signal != 0 ? crash.first_signal : number;
+    crash_log(strsignal(number), context);
+    for (size_t i = 0; i < ARRAY_COUNT(io_fatal_signals); i++) {
+        (void)signal(io_fatal_signals[i], SIG_DFL);
+    }
+    crash.last_act();
+    (void)alarm(0);
+    sigset_t all;
+    (void)sigfillset(&all);
+    (void)pthread_sigmask(SIG_BLOCK, &all, NULL);
+    (void)raise(crash.first_signal);
+}
+
+/* A sanitizer has handlers of its own, which say more. */
+void io_crash_catch(struct log *log, const char *revision, void (*last_act)(void))
+{
+    /* The usual stack may be what has run out. */
+    static char stack[128 << 10];
+    stack_t other = { .ss_sp = stack, .ss_size = sizeof(stack) };
+    struct sigaction action = { .sa_sigaction = on_signal,
+                                .sa_flags = SA_SIGINFO | SA_NODEFER | SA_ONSTACK };
+    crash.revision = revision;
+    crash.last_act = last_act;
+    crash.log = log;
+    io_stack_prepare();
+    (void)sigaltstack(&other, NULL);
+    for (size_t i = 0; i < ARRAY_COUNT(io_fatal_signals); i++) {
+        struct sigaction before;
+        if (sigaction(io_fatal_signals[i], NULL, &before) == 0 && before.sa_handler == SIG_DFL) {
+            (void)sigaction(io_fatal_signals[i], &action, NULL);
+        }
+    }
+}
+
+void io_crash_forget_log(void)
+{
+    crash.log = NULL;
+}

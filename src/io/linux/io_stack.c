@@ -1,0 +1,165 @@
+/*
+ * io_stack.c — see io_stack.h.
+ */
+#include "io/linux/io_stack.h"
+
+#include <inttypes.h>
+#include <link.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <ucontext.h>
+#include <unistd.h>
+
+#ifdef __GLIBC__
+#include <execinfo.h>
+#else
+#define backtrace(frames, count) ((void)(frames), 0)
+#endif
+
+/* ── files ───────────────────────────────────────────────────────────────────────────────────── */
+
+struct place {
+    /* The address is one of memory at first, and one of its file when that is found. */
+    uintptr_t address;
+    /* The program is the first file that is visited. */
+    uint32_t files_before;
+    /* This is NULL if no file has code at the address, and empty for the program. */
+    const char *file;
+};
+
+static int file_visit(struct dl_phdr_info *file, size_t size, void *context)
+{
+    (void)size;
+    struct place *place = context;
+    for (size_t i = 0; i < file->dlpi_phnum; i++) {
+        const ElfW(Phdr) *segment = &file->dlpi_phdr[i];
+        if (segment->p_type == PT_LOAD && (segment->p_flags & PF_X) != 0 &&
+            place->address - file->dlpi_addr - segment->p_vaddr < segment->p_memsz) {
+            const char *slash = strrchr(file->dlpi_name, '/');
+            const char *name = slash != NULL ? slash + 1 : file->dlpi_name;
+            place->file = place->files_before > 0 ? name : "";
+            place->address -= file->dlpi_addr;
+            return 1;
+        }
+    }
+    place->files_before++;
+    return 0;
+}
+
+static struct place place_of(uintptr_t address)
+{
+    struct place place = { .address = address };
+    (void)dl_iterate_phdr(file_visit, &place);
+    return place;
+}
+
+/* A return address may belong to the line after its call, so the byte before it is named.  A word
+ * that is no address of code is not shown, because it may be a user's data. */
+void io_stack_write(const struct io_stack *stack, char *out, size_t size)
+{
+    size_t used = 0;
+    for (uint32_t i = 0; i < stack->count; i++) {
+        struct place place = place_of(stack->frames[i] - (i > 0));
+        int length = place.file == NULL
+                         ? snprintf(out + used, size - used, "? ")
+                         : snprintf(out + used, size - used, "%s%s0x%" PRIxPTR " ", place.file,
+                                    place.file[0] != '\0' ? "+" : "", place.address);
+        if ((size_t)length >= size - used) {
+            break;
+        }
+        used += (size_t)length;
+    }
+    out[used > 0 ? used - 1 : 0] = '\0';
+}
+
+/* ── frame pointers ──────────────────────────────────────────────────────────────────────────── */
+
+/* The word goes through a pipe, where a bad address is an error and not a fault.  It is 0 then. */
+static uintptr_t word_at(const int ends[2], uintptr_t address)
+{
+    uintptr_t word = 0;
+    bool is_read = address % sizeof(word) == 0 &&
+                   syscall(SYS_write, ends[1], address, sizeof(word)) > 0 &&
+                   read(ends[0], &word, sizeof(word)) > 0;
+    return is_read ? word : 0;
+}
+
+static void frame_add(struct io_stack *stack, uintptr_t address)
+{
+#ifdef __aarch64__
+    address &= (UINT64_C(1) << 48) - 1; /* The upper bits may hold a signature. */
+#endif
+    stack->frames[stack->count++] = address;
+}
+
+/* Adds where the signal came, and returns the frame pointer.  After a call through a bad pointer
+ * the caller is in no frame yet. */
+static uintptr_t signal_add(struct io_stack *stack, const mcontext_t *machine, const int ends[2])
+{
+#if defined(__x86_64__)
+    uintptr_t at = (uintptr_t)machine->gregs[REG_RIP];
+    uintptr_t frame = (uintptr_t)machine->gregs[REG_RBP];
+    uintptr_t caller = word_at(ends, (uintptr_t)machine->gregs[REG_RSP]);
+#elif defined(__aarch64__)
+    uintptr_t at = machine->pc, frame = machine->regs[29], caller = machine->regs[30];
+    (void)ends;
+#else
+    uintptr_t at = 0, frame = 0, caller = 0;
+    (void)machine;
+    (void)ends;
+#endif
+    frame_add(stack, at);
+    if (place_of(at).file == NULL) {
+        frame_add(stack, caller);
+    }
+    return frame;
+}
+
+__attribute__((noinline)) void io_stack_walk(const void *context, struct io_stack *out)
+{
+    const ucontext_t *interrupted = context;
+    int ends[2] = { -1, -1 };
+    bool has_pipe = pipe(ends) == 0;
+    out->count = 0;
+    /* The caller's own frame is left out, since the unwinder finds it at another address. */
+    uintptr_t frame = interrupted != NULL ? signal_add(out, &interrupted->uc_mcontext, ends)
+                                          : word_at(ends, (uintptr_t)__builtin_frame_address(0));
+    while (frame != 0 && out->count < IO_STACK_FRAMES_MAX) {
+        uintptr_t outer = word_at(ends, frame);
+        uintptr_t caller = word_at(ends, frame + sizeof(frame));
+        if (caller != 0) {
+            frame_add(out, caller);
+        }
+        frame = outer > frame ? outer : 0;
+    }
+    if (has_pipe) {
+        (void)close(ends[0]);
+        (void)close(ends[1]);
+    }
+}
+
+/* ── the unwinder ────────────────────────────────────────────────────────────────────────────── */
+
+void io_stack_prepare(void)
+{
+    void *frame = NULL;
+    (void)backtrace(&frame, 1);
+}
+
+void io_stack_unwind(struct io_stack *stack)
+{
+    void *frames[IO_STACK_FRAMES_MAX] = { 0 };
+    int count = backtrace(frames, IO_STACK_FRAMES_MAX);
+    int first = 0;
+    while (first < count && stack->count > 0 && (uintptr_t)frames[first] != stack->frames[0]) {
+        first++;
+    }
+    if (count - first > 1) {
+        stack->count = 0;
+        for (int i = first; i < count; i++) {
+            frame_add(stack, (uintptr_t)frames[i]);
+        }
+    }
+}
