@@ -90,6 +90,20 @@ static void facts_of_usage(const struct node *node, struct host_facts *out)
     out->memory_limit_effective = container_maxmemory(node);
 }
 
+static void facts_of_checkup(const struct node *node, struct host_checkup *out)
+{
+    struct io_file_op op = { .kind = IO_FILE_FREE_SPACE, .path = node->config->data_dir };
+    int64_t free_bytes = node->config->appendonly ? io_file_run(node->io, &op) : -1;
+    uint64_t backup_ms = node->host.backup_ms;
+    uint64_t age_ms = node->shard.now_ms > backup_ms ? node->shard.now_ms - backup_ms : 0;
+    out->disk_free_bytes = free_bytes >= 0 ? free_bytes : -1;
+    out->backup_age_s = backup_ms != 0 ? (int64_t)(age_ms / 1000) : -1;
+    out->is_virtual = io_is_virtual(node->io);
+    out->secret_bytes = strlen(node->config->cluster_secret);
+    out->requests = node->front.spanning.tally.requests;
+    out->spanning = node->front.spanning.tally.spanning;
+}
+
 static void facts_of_process(const struct node *node, struct host_facts *out)
 {
     out->process_id = node->process_id;
@@ -220,6 +234,9 @@ static void facts_of_node(struct host *host, enum facts_wanted wanted, struct ho
     facts_of_loading(node, out);
     node_tls_facts(node, out);
     host_cluster_facts(node, wanted, out);
+    if ((wanted & FACTS_CHECKUP) != 0) {
+        facts_of_checkup(node, &out->checkup);
+    }
     if ((wanted & FACTS_USAGE) != 0) {
         facts_of_usage(node, out);
     }

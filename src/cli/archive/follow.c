@@ -13,6 +13,7 @@
 #include "cli/archive/sidecar_watch.h"
 #include "cli/archive/upkeep.h"
 #include "cli/archive/writer.h"
+#include "cli/backup/cli_receipt.h"
 #include "cli/changes/cli_changes.h"
 #include "cli/changes/cli_guard.h"
 #include "cli/cli_tls.h"
@@ -37,6 +38,8 @@ struct follower {
     struct cli *cli;
     struct cli_nodes nodes;
     struct minidb_feed *feed; /* of the session */
+    /* The next receipt is due at this time. */
+    uint64_t receipt_ms;
     struct writer writer;
     struct sidecar_watch watch;
     struct backup_metrics metrics;
@@ -313,6 +316,15 @@ static void heartbeat_note(struct follower *follower)
     follower->complete_ms = due_ms < follower->heartbeat_ms ? due_ms : follower->heartbeat_ms;
 }
 
+/* Changes can be restored only together with a base. */
+static void receipt_send(struct follower *follower)
+{
+    if (follower->upkeep.is_covered && client_now_ms() >= follower->receipt_ms) {
+        cli_receipt_send(&follower->watch.conn);
+        follower->receipt_ms = client_now_ms() + CLI_RECEIPT_MS;
+    }
+}
+
 /* One that is there as soon as the last is synced has waited in a socket, and its time is past. */
 static bool heartbeat_take(struct follower *follower, uint64_t stamp, uint64_t time_ms)
 {
@@ -326,6 +338,7 @@ static bool heartbeat_take(struct follower *follower, uint64_t stamp, uint64_t t
     buffer_free(&notes);
     if (is_good) {
         heartbeat_note(follower);
+        receipt_send(follower);
     }
     return is_good;
 }

@@ -25,6 +25,7 @@
 #include "cli/archive/archive.h"
 #include "cli/archive/sidecar.h"
 #include "cli/backup/cli_backup_files.h"
+#include "cli/backup/cli_receipt.h"
 #include "cli/cli_move.h"
 #include "cli/cli_nodes.h"
 #include "cli/cli_progress.h"
@@ -764,6 +765,9 @@ static bool run(struct cli *cli, const char *dir, enum purpose purpose, struct b
     if (is_good) {
         is_good = partitions_read(backup);
         backup_warn_if_old(&backup->manifest, dir);
+    }
+    if (is_good && purpose == FOR_USER) {
+        cli_receipt_send(&backup->lanes[0].conn);
     }
     if (is_good && (purpose == FOR_USER || is_local)) {
         summary_print(backup);

@@ -9,6 +9,7 @@
 #include "services/acl/acl.h"
 #include "services/admin/admin.h"
 #include "services/admin/client_filter.h"
+#include "services/backup/receipt.h"
 #include "services/push/tracking.h"
 
 #include <inttypes.h>
@@ -56,6 +57,10 @@ void client_setname_command(struct command_ctx *ctx)
 {
     if (admin_client_name_check(ctx, ctx->argv[2])) {
         admin_client_name_set(conn_info(ctx->conn), ctx->argv[2]);
+        if (args_is(ctx, 2, BACKUP_RECEIPT) &&
+            acl_shows_all_keys(ctx->host->acl, conn_info(ctx->conn))) {
+            ctx->host->backup_ms = ctx->now_ms;
+        }
         reply_ok(ctx->reply);
     }
 }

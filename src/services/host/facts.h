@@ -40,6 +40,18 @@ enum facts_wanted {
     FACTS_SESSIONS = 1 << 1, /* session_clients and sessions_*: of each partition */
     FACTS_GROUPS = 1 << 2,   /* readiness, split*, raft_*, forks_aside and term: of each group */
     FACTS_ALL = FACTS_USAGE | FACTS_SESSIONS | FACTS_GROUPS,
+    /* `checkup` asks the file system and reads /proc, so it is no part of FACTS_ALL. */
+    FACTS_CHECKUP = 1 << 3,
+};
+
+/* What the checklist for production asks of a node, beyond its usual figures. */
+struct host_checkup {
+    /* These are -1 if the node has no files, or knows of no backup. */
+    int64_t disk_free_bytes, backup_age_s;
+    bool is_virtual;
+    size_t secret_bytes;
+    /* Of so many recent requests, so many span groups, or would after a split. */
+    uint64_t requests, spanning;
 };
 
 /* Values on disk (partition/tier/tier.h). */
@@ -67,6 +79,7 @@ struct host_facts {
     bool is_by_systemd; /* it is told how the node is */
     uint32_t port, process_id, hz;
     struct host_tls tls;
+    struct host_checkup checkup;
     struct host_tier tier;
     uint64_t rate_refused; /* requests over a limit (RATELIMIT) */
     uint64_t commands_processed, ops_per_second, bytes_in_per_second, bytes_out_per_second;

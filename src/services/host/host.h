@@ -99,6 +99,8 @@ struct host {
     bool *is_expiry_active;          /* DEBUG SET-ACTIVE-EXPIRE */
     struct faults *faults;           /* NULL: the node was not started with `chaos yes` */
     uint64_t evicted_scripts_before; /* the cluster's count at the last RESETSTAT */
+    /* This is the wall time of the last receipt of a backup (backup/receipt.h), or 0. */
+    uint64_t backup_ms;
     struct host_options options;
     struct host_stream stream;
     const struct host_users *users;

@@ -31,6 +31,7 @@ struct info {
 };
 
 enum info_when {
+    INFO_BY_NAME = 0,
     INFO_DEFAULT = 1 << 0,
     INFO_ALL = 1 << 1,
     INFO_EVERYTHING = 1 << 2,
@@ -98,6 +99,7 @@ static void info_transactions(struct info *info);
 static void info_changes(struct info *info);
 static void info_search(struct info *info);
 static void info_tls(struct info *info);
+static void info_checkup(struct info *info);
 static void info_standby(struct info *info);
 static void info_gossip(struct info *info);
 static void info_partitions(struct info *info);
@@ -131,6 +133,7 @@ static const struct {
     { "gossip", "Gossip", info_gossip, INFO_ALWAYS, FACTS_AT_HAND },
     { "tls", "TLS", info_tls, INFO_ALL | INFO_EVERYTHING, FACTS_AT_HAND },
     { "tier", "Tier", info_tier, INFO_ALL | INFO_EVERYTHING, FACTS_USAGE },
+    { "checkup", "Checkup", info_checkup, INFO_BY_NAME, FACTS_CHECKUP },
     { "standby", "Standby", info_standby, INFO_ALWAYS, FACTS_AT_HAND },
     { "partitions", "Partitions", info_partitions, INFO_ALWAYS, FACTS_SESSIONS | FACTS_GROUPS },
     { "sentinel", "Sentinel", info_sentinel, INFO_ALWAYS, FACTS_AT_HAND },
@@ -337,6 +340,22 @@ static void info_tls(struct info *info)
                           facts->tls.expiry_s[i] - (int64_t)(facts->now_ms / 1000));
         }
     }
+}
+
+static void info_checkup(struct info *info)
+{
+    enum { LONG_SECRET_BYTES = 16 };
+    const struct host_checkup *checkup = &info->facts.checkup;
+    const char *secret = checkup->secret_bytes < LONG_SECRET_BYTES ? "short" : "long";
+    if (checkup->disk_free_bytes >= 0) {
+        line_number(info, "disk_free_bytes", (uint64_t)checkup->disk_free_bytes);
+    }
+    buffer_printf(&info->text, "backup_age_seconds:%" PRId64 "\r\n", checkup->backup_age_s);
+    line_number(info, "maybe_virtual_machine", checkup->is_virtual);
+    line_text(info, "cluster_secret", checkup->secret_bytes > 0 ? secret : "none");
+    line_number(info, "login_required", server_options(info->ctx->host->server)->auth_required);
+    line_number(info, "recent_requests", checkup->requests);
+    line_number(info, "recent_requests_spanning", checkup->spanning);
 }
 
 static struct topics_count topics_of(const struct info *info, enum topic_kind kind)

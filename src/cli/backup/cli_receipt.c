@@ -1,0 +1,21 @@
+/*
+ * cli_receipt.c — see cli_receipt.h.
+ */
+#include "cli/backup/cli_receipt.h"
+
+#include "services/backup/receipt.h"
+
+enum { WAIT_MS = 1000 };
+
+void cli_receipt_send(const struct cli_conn *like)
+{
+    struct cli_conn conn;
+    cli_conn_init_like(&conn, like);
+    conn.connect_ms = conn.greeting_ms = WAIT_MS;
+    if (cli_conn_open(&conn) == 0) {
+        buffer_append_text(&conn.output, "CLIENT SETNAME " BACKUP_RECEIPT "\r\n");
+        int ignored = cli_conn_answer_within(&conn, WAIT_MS);
+        (void)ignored;
+    }
+    cli_conn_deinit(&conn);
+}
