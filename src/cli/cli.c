@@ -18,6 +18,7 @@
 #include "cli/cli_secret.h"
 #include "cli/cli_stop.h"
 #include "cli/cli_tls.h"
+#include "cli/doctor/doctor.h"
 #include "cli/verify/verify.h"
 
 #include "base/database.h"
@@ -42,6 +43,8 @@ enum { SCAN_COUNT_DEFAULT = 1000, SCAN_COUNT_MAX = 100000 };
 static const char usage[] =
     "usage: minidb-cli [options] [host] [port] [command ...]\n\n"
     "With a command: runs it.  Without: a shell, or commands from standard input, one a line.\n\n"
+    "  doctor [options]      check a live cluster against the checklist for production;\n"
+    "                        see minidb-cli doctor --help\n"
     "  verify [options]      prove the promises of a live cluster while things go wrong;\n"
     "                        see minidb-cli verify --help (VERIFY is a command of the server's)\n"
     "  certificates DIR ...  make an authority, and certificates for nodes and clients;\n"
@@ -817,6 +820,9 @@ static int cli_run(struct cli *cli, const struct options *options, int argc, cha
     bool is_command = options->command < argc && options->script == NULL;
     if (is_command && strcmp(argv[options->command], "verify") == 0) { /* VERIFY is the server's */
         return verify_run(cli, argc - options->command, argv + options->command);
+    }
+    if (is_command && slice_equal_nocase(slice_from(argv[options->command]), "doctor")) {
+        return doctor_run(cli, argc - options->command, argv + options->command);
     }
     if (is_command && strcmp(argv[options->command], "certificates") == 0) {
         return cli_certificates_run(argc - options->command, argv + options->command);

@@ -130,6 +130,7 @@ class Reader(contextlib.ExitStack):
                 shutil.copy(self.home / file, etc)
             conf = files(PRODUCTION)["/etc/minidb/minidb.conf"]
             for old, new in {"db1": name, "10.0.0.1": address, "rack1": f"rack{name[-1]}",
+                             "maxmemory 8g": "maxmemory 256m",      # This machine may be small.
                              "/etc/minidb": str(etc), "/var/lib/minidb": f"{etc}/data"}.items():
                 conf = conf.replace(old, new)
             (etc / "minidb.conf").write_text(conf)

@@ -12,6 +12,7 @@ import re
 import resource
 import signal
 import socket
+import subprocess
 import threading
 import time
 import unittest

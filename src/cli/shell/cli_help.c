@@ -103,7 +103,7 @@ void cli_help_list(FILE *to)
         (void)fprintf(to, "%s\n", help.commands[i].name);
     }
     cli_help_free(&help);
-    (void)fputs("BACKUP\nIMPORT\n", to); /* work of the client */
+    (void)fputs("BACKUP\nDOCTOR\nIMPORT\n", to); /* work of the client */
 }
 
 void cli_help_load(struct cli_help *help, struct cli_conn *conn)

@@ -3,7 +3,7 @@
  *
  * There are two ways to find the calls.  Frame pointers can be followed safely in any state, but
  * libraries keep none, so calls near a library are missed.  The C library's unwinder finds all
- * calls, but it needs glibc and libgcc_s, and it crashes on a damaged stack.  Neither uses the heap.
+ * calls, but it needs glibc and libgcc_s, and crashes on a damaged stack.  Neither uses the heap.
  */
 #pragma once
 

@@ -1,0 +1,581 @@
+/*
+ * checks.c — the doctor's findings: a function for each, and their table at the end.
+ *
+ * A mend that gives up a guarantee is advice, and never a command.  Each row also stands in
+ * docs/operations/DOCTOR.md, and has a case in doctor_test.c.
+ */
+#include "base/compiler.h"
+#include "base/text.h"
+#include "cli/doctor/exam.h"
+
+#include <math.h>
+
+#define FIND(...) exam_find(exam, (struct doctor_words){ .seen = __VA_ARGS__ })
+#define SAY(...) exam_format(exam, __VA_ARGS__)
+#define AT_RESTART(line) "Put `" line "` into the configuration, and restart one node at a time."
+
+enum {
+    HOUR_S = 3600,
+    DAY_S = 24 * HOUR_S,
+    CERTIFICATE_DAYS_MIN = 21,
+    /* A daily backup may be a little late. */
+    BACKUP_HOURS_MAX = 26,
+    CLOCKS_APART_MS_MAX = 1000,
+    /* The counts are halved every minute, so this is about fifty requests a second. */
+    SPANNING_REQUESTS_MIN = 5000,
+    SPANNING_PERCENT_MIN = 20,
+    PREFIXES_BYTES_MAX = 200,
+};
+
+static bool option_is(struct exam *exam, const struct doctor_node *node, const char *name,
+                      const char *value)
+{
+    return strcmp(exam_text(exam, node, FROM_OPTIONS, name), value) == 0;
+}
+
+static double info(struct exam *exam, const struct doctor_node *node, const char *name)
+{
+    return exam_number(exam, node, FROM_INFO, name);
+}
+
+/* Returns the text as one argument for the shell of minidb-cli. */
+static const char *quoted(struct exam *exam, const char *text)
+{
+    struct buffer escaped = { 0 };
+    for (const char *at = text; *at != '\0'; at++) {
+        buffer_printf(&escaped, "%s%c", *at == '"' || *at == '\\' ? "\\" : "", *at);
+    }
+    buffer_append_byte(&escaped, '\0');
+    const char *whole = SAY("\"%s\"", escaped.data);
+    buffer_free(&escaped);
+    return whole;
+}
+
+/* ── machines ────────────────────────────────────────────────────────────────────────────────── */
+
+static void node_down(struct exam *exam, const struct doctor_node *node)
+{
+    if (node->is_silent) {
+        FIND("The node does not answer.",
+             .advice = "Start it with `systemctl start minidb`, check its network, or replace it.");
+    } else if (info(exam, node, "ready") == 0) {
+        FIND(
+            SAY("The node is not ready: %s.", exam_text(exam, node, FROM_INFO, "not_ready_reason")),
+            .advice = "Stop no other node. `MIGRATE STATUS` and its log show what it waits for.");
+    }
+}
+
+static void damage(struct exam *exam, const struct doctor_node *node)
+{
+    if (info(exam, node, "files_damaged") > 0 || info(exam, node, "partitions_damaged") > 0 ||
+        info(exam, node, "partitions_disputed") > 0) {
+        FIND("Files or partitions are damaged, or replicas differ.",
+             .advice = "Run `minidb-cli backup DIR`, and read the node's log before a restart.");
+    }
+}
+
+static void few_nodes(struct exam *exam, const struct doctor_node *node)
+{
+    double wanted = exam->facts->nodes_count < 3
+                        ? 3
+                        : exam_number(exam, node, FROM_SETTINGS, "replication-factor");
+    if (exam->facts->nodes_count < wanted) {
+        FIND(SAY("The cluster has %u of the %.0f nodes that it needs.", exam->facts->nodes_count,
+                 wanted),
+             .advice = "Start more nodes with `minidb --node-id NAME --seed HOST:CLUSTER-PORT`.");
+    }
+}
+
+static void few_replicas(struct exam *exam, const struct doctor_node *node)
+{
+    if (exam->facts->nodes_count >= 3 &&
+        exam_number(exam, node, FROM_SETTINGS, "replication-factor") < 3) {
+        FIND("Each partition has fewer than three replicas.",
+             .command = "CONFIG SET CLUSTER replication-factor 3");
+    }
+}
+
+static void zones(struct exam *exam, const struct doctor_node *node)
+{
+    struct doctor_sheet named = { 0 };
+    uint32_t count = 0;
+    uint32_t unnamed = 0;
+    for (node = exam->facts->first; node != NULL; node = node->next) {
+        const char *zone = exam_text(exam, node, FROM_MEMBER, "zone");
+        if (zone[0] == '\0') {
+            unnamed++;
+        } else if (doctor_fact_find(&named, zone) == NULL) {
+            doctor_fact_add(&exam->verdict->arena, &named, slice_from(zone), slice_from(""));
+            count++;
+        }
+    }
+    if (exam->facts->nodes_count >= 3 && (count < 3 || unnamed > 0)) {
+        FIND(unnamed > 0  ? "Not every node names its zone."
+             : count == 1 ? "All nodes are in one zone."
+                          : "The nodes are in only two zones.",
+             .advice = "Use three racks or data centers. " AT_RESTART("zone NAME"));
+    }
+}
+
+static void seed(struct exam *exam, const struct doctor_node *node)
+{
+    if (option_is(exam, node, "seed", "")) {
+        FIND("The node was started without a seed.",
+             .advice = "Name other members. " AT_RESTART("seed HOST:CLUSTER-PORT"));
+    }
+}
+
+static void clocks(struct exam *exam, const struct doctor_node *node)
+{
+    const struct doctor_node *early = node;
+    const struct doctor_node *late = node;
+    for (const struct doctor_node *at = node; at != NULL; at = exam_next(exam, at)) {
+        double time_us = info(exam, at, "server_time_usec");
+        early = time_us < info(exam, early, "server_time_usec") ? at : early;
+        late = time_us > info(exam, late, "server_time_usec") ? at : late;
+    }
+    double apart_ms =
+        (info(exam, late, "server_time_usec") - info(exam, early, "server_time_usec")) / 1000;
+    if (apart_ms > (double)exam->facts->info_ms + CLOCKS_APART_MS_MAX) {
+        FIND(SAY("The clock of %s is %.1f s ahead of that of %s.", late->id, apart_ms / 1000,
+                 early->id),
+             .advice = "Run `timedatectl set-ntp true` on each machine.");
+    }
+}
+
+static void leases(struct exam *exam, const struct doctor_node *node)
+{
+    if (option_is(exam, node, "strong-reads", "lease") &&
+        info(exam, node, "maybe_virtual_machine") != 0) {
+        FIND("The node reads by lease on what may be a virtual machine.",
+             .advice = AT_RESTART("strong-reads readindex"));
+    }
+}
+
+/* ── disks and backups ───────────────────────────────────────────────────────────────────────── */
+
+static void durability(struct exam *exam, const struct doctor_node *node)
+{
+    if (option_is(exam, node, "appendonly", "no")) {
+        FIND("The node keeps nothing on disk.",
+             .advice = "Take a backup, restart with `appendonly yes`, and restore the backup.");
+    } else if (!option_is(exam, node, "appendfsync", "always")) {
+        FIND(SAY("appendfsync is %s.", exam_text(exam, node, FROM_OPTIONS, "appendfsync")),
+             .option = "appendfsync always");
+    }
+}
+
+/* The node's own files count as room.  Its two generations of snapshots are estimated. */
+static void disk(struct exam *exam, const struct doctor_node *node)
+{
+    if (option_is(exam, node, "appendonly", "no")) {
+        return;
+    }
+    double data = info(exam, node, "data_in_memory") + info(exam, node, "data_on_disk_only");
+    double memory = info(exam, node, "maxmemory_effective");
+    double max_data = info(exam, node, "max_data");
+    double log = exam_number(exam, node, FROM_OPTIONS, "snapshot-log-size");
+    double segment = exam_number(exam, node, FROM_OPTIONS, "aof-segment-size");
+    double needed = max_data > 0 ? 3 * (max_data + fmin(memory, max_data) + log)
+                                 : 2 * (fmax(memory, data) + log) + 4 * segment;
+    double room =
+        info(exam, node, "disk_free_bytes") + info(exam, node, "aof_disk_bytes") + 2 * data;
+    if (room < needed) {
+        FIND(SAY("The disk has room for %.1f GB, and a full node needs %.1f GB.", room / 1e9,
+                 needed / 1e9),
+             .advice = SAY("Enlarge the disk, or lower the limit with `CONFIG SET %s SIZE ON ALL`.",
+                           max_data > 0 ? "max-data" : "maxmemory"));
+    }
+}
+
+/* Only one node learns of a backup, so that node settles it, whatever the others lack. */
+static void backup(struct exam *exam, const struct doctor_node *node)
+{
+    for (node = exam->facts->first; node != NULL; node = node->next) {
+        struct exam of_node = *exam;
+        of_node.lack = NULL;
+        double age_s = info(&of_node, node, "backup_age_seconds");
+        if (of_node.lack == NULL && age_s >= 0 && age_s <= BACKUP_HOURS_MAX * HOUR_S) {
+            exam->lack = NULL;
+            return;
+        }
+        exam->lack = exam->lack != NULL ? exam->lack : of_node.lack;
+    }
+    FIND(SAY("No node knows of a backup in the last %d hours; a restart makes it forget.",
+             BACKUP_HOURS_MAX),
+         .advice = "Run `minidb-cli backup --follow DIR` on another machine, best as the service "
+                   "minidb-backup.");
+}
+
+/* ── security ────────────────────────────────────────────────────────────────────────────────── */
+
+static void secret(struct exam *exam, const struct doctor_node *node)
+{
+    const char *kind = exam_text(exam, node, FROM_INFO, "cluster_secret");
+    if (strcmp(kind, "none") == 0) {
+        FIND("There is no cluster-secret.",
+             .advice = "Stop all nodes, give all the same `cluster-secret`, made with "
+                       "`openssl rand -hex 32`, and start them.");
+    } else if (strcmp(kind, "short") == 0) {
+        FIND("The cluster-secret is short.",
+             .advice = "Change it in the manual's three steps, beginning with "
+                       "`CONFIG SET cluster-secret-also NEW` on each node.");
+    }
+}
+
+static bool takes_only_tls(struct exam *exam, const struct doctor_node *node)
+{
+    return !option_is(exam, node, "tls-port", "0") && option_is(exam, node, "port", "0");
+}
+
+static void tls_clients(struct exam *exam, const struct doctor_node *node)
+{
+    if (!takes_only_tls(exam, node)) {
+        FIND("Clients can connect without TLS.",
+             .advice = "Run `minidb-cli certificates DIR NAME...`, restart with a `tls-port`, and "
+                       "once all clients use TLS, with `port 0`.");
+    }
+}
+
+static void tls_nodes(struct exam *exam, const struct doctor_node *node)
+{
+    if (option_is(exam, node, "tls-cluster", "optional")) {
+        FIND("The node still accepts plain links.", .option = "tls-cluster yes",
+             .advice = "All nodes need their certificates first.");
+    } else if (option_is(exam, node, "tls-cluster", "no") &&
+               option_is(exam, node, "tls-replication", "no")) {
+        FIND("Links between nodes are not encrypted.",
+             .advice = "Give each node its certificates. " AT_RESTART("tls-cluster optional"));
+    }
+}
+
+static void certificate(struct exam *exam, const struct doctor_node *node)
+{
+    static const struct {
+        const char *field, *option, *advice;
+    } kinds[] = {
+#define RENEW                                                                                      \
+    "Run `minidb-cli certificates --renew DIR NAME...`, copy the files, and run "                  \
+    "`systemctl reload minidb`."
+        { "tls_server_cert_expires_in_seconds", "tls-cert-file", RENEW },
+        { "tls_client_cert_expires_in_seconds", "tls-client-cert-file", RENEW },
+        { "tls_ca_cert_expires_in_seconds", "tls-ca-cert-file",
+          "Run `minidb-cli certificates NEW-DIR NAME...`, and replace the authority in steps." },
+    };
+    if (info(exam, node, "tls_reload_failed") != 0) {
+        FIND("The node has refused its new TLS files, and would not start with them.",
+             .advice = "Correct the file that its log names, and run `systemctl reload minidb`.");
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(kinds); i++) {
+        bool has_one = doctor_fact_find(&node->sheets[FROM_INFO], kinds[i].field) != NULL;
+        double days = has_one ? info(exam, node, kinds[i].field) / DAY_S : CERTIFICATE_DAYS_MIN;
+        if (days < CERTIFICATE_DAYS_MIN) {
+            FIND(SAY("The certificate in %s %s.", kinds[i].option,
+                     days > 0 ? SAY("expires in %.1f days", days) : "has expired"),
+                 .advice = kinds[i].advice);
+        }
+    }
+}
+
+static void password(struct exam *exam, const struct doctor_node *node)
+{
+    if (takes_only_tls(exam, node) && option_is(exam, node, "tls-auth-clients", "yes")) {
+        return;
+    }
+    for (const struct doctor_fact *user = exam_sheet(exam, node, FROM_USERS)->first; user != NULL;
+         user = user->next) {
+        /* What `default` needs depends on each node's own requirepass. */
+        bool is_open =
+            strcmp(user->name, "default") == 0
+                ? info(exam, node, "login_required") == 0
+                : doctor_is_listed(user->value, "on") && doctor_is_listed(user->value, "nopass");
+        if (is_open) {
+            FIND(SAY("The user %s needs no password.", user->name),
+                 .advice = SAY("Give its clients one, and send `ACL SETUSER %s >PASSWORD`.",
+                               quoted(exam, user->name)));
+        }
+    }
+}
+
+static void users(struct exam *exam, const struct doctor_node *node)
+{
+    for (const struct doctor_fact *user = exam_sheet(exam, node, FROM_USERS)->first; user != NULL;
+         user = user->next) {
+        const char *rules = user->value;
+        bool writes = text_glob(slice_from("*[ (W]~*"), slice_from(rules), false);
+        if (writes && doctor_is_listed(rules, "on") && !doctor_is_listed(rules, "+@dangerous") &&
+            (!doctor_is_listed(rules, "+@all") || doctor_is_listed(rules, "-@dangerous"))) {
+            return;
+        }
+    }
+    FIND("Every user that may write keys has the dangerous commands too.",
+         .advice = "Give each application a user, with "
+                   "`ACL SETUSER NAME on >PASSWORD ~PREFIX* +@all -@dangerous`.");
+}
+
+static void chaos(struct exam *exam, const struct doctor_node *node)
+{
+    if (option_is(exam, node, "chaos", "yes")) {
+        FIND("Fault injection is on.", .advice = AT_RESTART("chaos no"));
+    }
+}
+
+/* ── limits ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* A container's limit counts as maxmemory.  The new limit suits the smallest machine, so that the
+ * nodes agree on it. */
+static void maxmemory(struct exam *exam, const struct doctor_node *node)
+{
+    double machine = info(exam, node, "total_system_memory");
+    bool is_unset = info(exam, node, "maxmemory_effective") == 0;
+    if (!is_unset && info(exam, node, "maxmemory") <= 0.8 * machine) {
+        return;
+    }
+    for (const struct doctor_node *at = NULL; (at = exam_next(exam, at)) != NULL;) {
+        machine = fmin(machine, info(exam, at, "total_system_memory"));
+    }
+    const char *seen = is_unset ? "maxmemory is not set."
+                                : "maxmemory is above four fifths of the machine's memory.";
+    if (info(exam, node, "maxmemory_used") < 0.4 * machine) {
+        FIND(seen, .option = SAY("maxmemory %.0fmb", machine / 2 / (1 << 20)));
+    } else {
+        FIND(seen, .advice =
+                       "The data would hardly fit a safe limit. Add memory or nodes, and then "
+                       "send `CONFIG SET maxmemory SIZE ON ALL`.");
+    }
+}
+
+/* With Sentinel, all clients of a dead node go to the same other node. */
+static void maxclients(struct exam *exam, const struct doctor_node *node)
+{
+    double others = 0;
+    for (const struct doctor_node *at = NULL; (at = exam_next(exam, at)) != NULL;) {
+        others = at != node ? fmax(others, info(exam, at, "connected_clients")) : others;
+    }
+    double needed = info(exam, node, "connected_clients") + others;
+    if (needed > info(exam, node, "maxclients")) {
+        FIND("The clients of the busiest other node do not fit beside the node's own.",
+             .option = SAY("maxclients %.0f", ceil(needed * 1.5 / 100) * 100));
+    }
+}
+
+/* ── the load ────────────────────────────────────────────────────────────────────────────────── */
+
+/* Workers of Celery, RQ, Sidekiq and Huey wait in these commands. */
+static bool has_workers(struct exam *exam)
+{
+    for (const struct doctor_node *at = NULL; (at = exam_next(exam, at)) != NULL;) {
+        const struct doctor_sheet *sheet = exam_sheet(exam, at, FROM_INFO);
+        if (doctor_fact_find(sheet, "cmdstat_brpop") != NULL ||
+            doctor_fact_find(sheet, "cmdstat_blpop") != NULL ||
+            doctor_fact_find(sheet, "cmdstat_blmpop") != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A member's option follows the setting of its cluster. */
+static void redeliver(struct exam *exam, const struct doctor_node *node)
+{
+    bool is_alone = exam->facts->nodes_count == 1;
+    if (option_is(exam, node, "redeliver", "") && has_workers(exam)) {
+        FIND("Clients take jobs with blocking pops, and redeliver is not set.",
+             .option = is_alone ? "redeliver \"*\"" : NULL,
+             .command = is_alone ? NULL : "CONFIG SET CLUSTER redeliver \"*\"",
+             .advice =
+                 "A job may then run twice. Better name only your queues in place of the star.");
+    }
+}
+
+static void eviction(struct exam *exam, const struct doctor_node *node)
+{
+    const char *policy = exam_text(exam, node, FROM_OPTIONS, "maxmemory-policy");
+    if (slice_begins(slice_from(policy), "allkeys-") && has_workers(exam)) {
+        FIND(SAY("Clients take jobs with blocking pops, and maxmemory-policy is %s.", policy),
+             .option = SAY("maxmemory-policy volatile%s", policy + strlen("allkeys")),
+             .advice = "Keys of a cache then need an expiry.");
+    }
+}
+
+/* Adds to the list those prefixes that it lacks, and returns the requests of those that it had. */
+static double prefixes_add(struct exam *exam, enum doctor_source source, const char **list)
+{
+    const char *before = *list;
+    double covered = 0;
+    for (const struct doctor_node *at = NULL; (at = exam_next(exam, at)) != NULL;) {
+        for (const struct doctor_fact *prefix = exam_sheet(exam, at, source)->first; prefix != NULL;
+             prefix = prefix->next) {
+            if (doctor_is_listed(before, prefix->name)) {
+                covered += exam_number(exam, at, source, prefix->name);
+            } else if (!doctor_is_listed(*list, prefix->name) &&
+                       strlen(*list) < strlen(before) + PREFIXES_BYTES_MAX) {
+                *list = SAY("%s%s%s", *list, **list != '\0' ? " " : "", prefix->name);
+            }
+        }
+    }
+    return covered;
+}
+
+static void split(struct exam *exam, const struct doctor_node *node)
+{
+    if (exam->facts->nodes_count == 1 ||
+        strcmp(exam_text(exam, node, FROM_SETTINGS, "groups"), "1") == 0) {
+        return;
+    }
+    const char *setting = exam_text(exam, node, FROM_SETTINGS, "independent");
+    const char *independent = setting;
+    const char *together = "";
+    double requests = 0;
+    /* Samples from before a prefix became independent take minutes to fade. */
+    double spanning = -prefixes_add(exam, FROM_INDEPENDENT, &independent);
+    (void)prefixes_add(exam, FROM_TOGETHER, &together);
+    for (const struct doctor_node *at = NULL; (at = exam_next(exam, at)) != NULL;) {
+        requests += info(exam, at, "recent_requests");
+        spanning += info(exam, at, "recent_requests_spanning");
+    }
+    if (requests < SPANNING_REQUESTS_MIN || 100 * spanning < SPANNING_PERCENT_MIN * requests) {
+        return;
+    }
+    const char *advice =
+        "If the data will always fit one node, send `CONFIG SET CLUSTER groups 1`.";
+    if (together[0] != '\0') {
+        advice = SAY("Give related keys a {tag}, or move to a new cluster whose `--together` has "
+                     "families for %s. %s",
+                     quoted(exam, together), advice);
+    }
+    if (independent != setting) {
+        advice = SAY("If these keys need their order only key by key, as in a cache, send "
+                     "`CONFIG SET CLUSTER independent %s`. %s",
+                     quoted(exam, independent), advice);
+    }
+    FIND(SAY("%.0f %% of recent requests %s.", 100 * spanning / requests,
+             info(exam, node, "groups") > 1 ? "span groups" : "would span groups after a split"),
+         .advice = advice);
+}
+
+/* ── upkeep ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* This is Boyer and Moore's vote.  Without a majority it still gives all callers one value. */
+static const char *usual_value(const struct exam *exam, const char *name)
+{
+    const char *usual = "";
+    int lead = 0;
+    for (const struct doctor_node *at = exam->facts->first; at != NULL; at = at->next) {
+        const char *value = doctor_fact_find(&at->sheets[FROM_ALIKE], name);
+        if (value != NULL) {
+            usual = lead == 0 ? value : usual;
+            lead += strcmp(value, usual) == 0 ? 1 : -1;
+        }
+    }
+    return usual;
+}
+
+/* The majority may be wrong, so this only advises. */
+static void options_differ(struct exam *exam, const struct doctor_node *node)
+{
+    static const char fixed[] =
+        "strong-reads heartbeat-ms election-timeout-ms enable-debug-command chaos";
+    for (const struct doctor_fact *option = exam_sheet(exam, node, FROM_ALIKE)->first;
+         option != NULL; option = option->next) {
+        const char *usual = usual_value(exam, option->name);
+        if (strcmp(option->value, usual) != 0) {
+            usual = quoted(exam, usual);
+            FIND(SAY("%s is %s, but %s elsewhere.", option->name, quoted(exam, option->value),
+                     usual),
+                 .advice =
+                     doctor_is_listed(fixed, option->name)
+                         ? SAY("If the latter is right, restart with `%s %s`.", option->name, usual)
+                         : SAY("If the latter is right, send `CONFIG SET %s %s ON ALL` and "
+                               "`CONFIG REWRITE ON ALL`.",
+                               option->name, usual));
+        }
+    }
+}
+
+/* A node of an older release sees nothing to do, so all are heard. */
+static void upgrade(struct exam *exam, const struct doctor_node *node)
+{
+    const char *release = exam_text(exam, node, FROM_INFO, "minidb_version");
+    const char *step = "none";
+    for (const struct doctor_node *at = NULL; (at = exam_next(exam, at)) != NULL;) {
+        const char *other = exam_text(exam, at, FROM_INFO, "minidb_version");
+        if (strcmp(other, release) != 0) {
+            FIND(SAY("%s runs %s, and %s runs %s.", node->id, release, at->id, other),
+                 .advice = "Upgrade the older nodes one at a time, and send `CLUSTER UPGRADE`.");
+            return;
+        }
+        step = strcmp(step, "none") == 0 ? exam_text(exam, at, FROM_INFO, "minidb_upgrade") : step;
+    }
+    if (strcmp(step, "none") != 0) {
+        FIND(SAY("The nodes run %s, but the cluster version is %s.", release,
+                 exam_text(exam, node, FROM_INFO, "minidb_cluster_version")),
+             .advice = "When all members run and you need no way back, send `CLUSTER UPGRADE`.");
+    }
+}
+
+static void metrics(struct exam *exam, const struct doctor_node *node)
+{
+    if (option_is(exam, node, "metrics-port", "0")) {
+        FIND("The node serves no metrics.", .advice = AT_RESTART("metrics-port 9121"));
+    }
+}
+
+const struct doctor_check doctor_checks[] = {
+    { "node-down", OF_NODE, node_down, "docs/operations/TROUBLESHOOTING.md#symptoms",
+      "One more failure can cost the majority." },
+    { "damage", OF_NODE, damage, "docs/operations/RECOVERY.md#damage",
+      "Keys can be unavailable, or be lost with the next failure." },
+    { "few-nodes", OF_CLUSTER, few_nodes, "docs/operations/CLUSTER.md#add-a-node",
+      "It survives fewer failures than it should: with one or two nodes, none." },
+    { "few-replicas", OF_CLUSTER, few_replicas, "docs/start/SIZING.md",
+      "The loss of one node stops partitions, and can lose their data." },
+    { "zones", OF_CLUSTER, zones, "docs/start/PRODUCTION.md",
+      "The failure of one rack or data center can take a majority with it." },
+    { "seed", OF_MEMBER, seed, "docs/start/PRODUCTION.md#start-them",
+      "After the loss of its disk, the node begins a second, empty cluster." },
+    { "clocks", OF_CLUSTER, clocks, "docs/operations/MONITORING.md#the-clock",
+      "Keys and locks expire early or late when the leader changes." },
+    { "leases", OF_MEMBER, leases, "docs/start/PRODUCTION.md#leases",
+      "A machine that was paused or migrated can answer stale reads." },
+    { "durability", OF_NODE, durability, "docs/operations/DISK.md",
+      "A power failure can lose acknowledged writes." },
+    { "disk", OF_NODE, disk, "docs/operations/DISK.md#disk-space",
+      "Writes stop when the disk is full, before the data has reached its limit." },
+    { "backup", OF_CLUSTER, backup, "docs/operations/BACKUP.md#continuous-backup",
+      "A mistaken command reaches every replica, and cannot be undone." },
+    { "secret", OF_MEMBER, secret, "docs/operations/SECURITY.md",
+      "A stranger who reaches the cluster port may pass for a member." },
+    { "tls-clients", OF_NODE, tls_clients,
+      "docs/operations/TLS.md#from-plain-to-tls-without-downtime",
+      "Passwords and data can be read on the network." },
+    { "tls-nodes", OF_MEMBER, tls_nodes,
+      "docs/operations/TLS.md#from-plain-to-tls-without-downtime",
+      "Every write can be read on the network." },
+    { "certificate", OF_NODE, certificate, "docs/operations/TLS.md#replace-certificates",
+      "Without a valid certificate, neither clients nor nodes can connect." },
+    { "password", OF_NODE, password, "docs/operations/USERS.md#the-default-user",
+      "Anybody who reaches the port has that user's rights." },
+    { "users", OF_CLUSTER, users, "docs/start/PRODUCTION.md#add-a-user",
+      "A bug or a leak in one application can flush or stop the cluster." },
+    { "chaos", OF_NODE, chaos, "docs/operations/FAULTS.md",
+      "One command can crash the node, or cut it off." },
+    { "maxmemory", OF_NODE, maxmemory, "docs/operations/MEMORY.md#set-a-limit",
+      "As the data grows, the kernel kills all its replicas at about the same time." },
+    { "maxclients", OF_MEMBER, maxclients, "docs/operations/ADMIN.md#a-node-at-maxclients",
+      "After a failover, clients are refused." },
+    { "redeliver", OF_NODE, redeliver, "docs/applications/QUEUES.md#redeliver",
+      "A crash or a broken connection loses the jobs that are on their way to workers." },
+    { "eviction", OF_NODE, eviction, "docs/operations/MEMORY.md",
+      "A full node can evict a whole queue." },
+    { "split", OF_CLUSTER, split,
+      "docs/applications/TRANSACTIONS.md#find-the-requests-that-span-groups",
+      "Requests across groups can be several times slower." },
+    { "options-differ", OF_MEMBER, options_differ, "docs/operations/ADMIN.md",
+      "An answer, a guarantee or a protection depends on the node that a client meets." },
+    { "upgrade", OF_CLUSTER, upgrade, "docs/operations/UPGRADE.md#upgrade",
+      "Until an upgrade is finished, its new commands and some of its corrections are off." },
+    { "metrics", OF_NODE, metrics, "docs/operations/MONITORING.md",
+      "No alert tells of a failure until a second one stops the cluster." },
+    { .name = NULL },
+};
