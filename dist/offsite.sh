@@ -75,15 +75,22 @@ scan() {
         }' >"$work/here"
 }
 
-# The next round is the next try.
-rclone() { command rclone "$@" --retries 1 </dev/null; }
+# The next round is the next try.  Before an upload rclone would try to create the bucket, and give
+# up if the key is limited to that bucket.
+rclone() {
+    RCLONE_S3_NO_CHECK_BUCKET=true RCLONE_GCS_NO_CHECK_BUCKET=true RCLONE_OOS_NO_CHECK_BUCKET=true \
+        RCLONE_AZUREBLOB_NO_CHECK_CONTAINER=true command rclone "$@" --retries 1 </dev/null
+}
 
 # Writes "NAME SIZE" for each file of a source's folder into $work/there.
 list() { # SOURCE
     local status=0
     rclone lsf --recursive --files-only --fast-list --format ps --separator ' ' "$remote$1" \
         2>"$work/why" | files_pick >"$work/there" || status=$?
-    if [ $status != 0 ] && [ $status != 3 ]; then # 3: there is no such folder yet
+    if [ $status = 3 ]; then
+        # The folder is missing, and perhaps the bucket.  The upload shows whether that matters.
+        command rclone mkdir "$remote$1" --retries 1 </dev/null || true
+    elif [ $status != 0 ]; then
         cat "$work/why" >&2
         return 1
     fi

@@ -3,12 +3,15 @@
 
 The rclone on the PATH copies.  The S3 server is `rclone serve s3` of $RCLONE_SERVER, 1.65 or later.
 """
+import http.client
+import http.server
 import os
 import re
 import shutil
 import socket
 import subprocess
 import tempfile
+import threading
 from pathlib import Path
 
 import cluster
@@ -351,12 +354,39 @@ class BadDays(Copying):
         self.assertIn("is no remote", self.copy(status=2))
 
 
+class LimitedKey(http.server.BaseHTTPRequestHandler):
+    """Passes requests on to the S3 server at `port`, but refuses to create a bucket."""
+    protocol_version = "HTTP/1.1"
+    port = 0
+
+    def log_message(self, *_):
+        pass
+
+    def serve(self):
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        if self.command == "PUT" and "/" not in self.path.strip("/"):
+            self.send_error(403)
+            return
+        connection = http.client.HTTPConnection("127.0.0.1", self.port)
+        connection.request(self.command, self.path, body or None, dict(self.headers))
+        answer = connection.getresponse()
+        self.send_response_only(answer.status)
+        for name, value in *answer.getheaders(), ("Connection", "close"):
+            if name != "Transfer-Encoding":
+                self.send_header(name, value)
+        self.end_headers()
+        self.wfile.write(answer.read())
+        connection.close()
+
+    do_GET = do_HEAD = do_PUT = do_DELETE = serve
+
+
 class Disaster(Copying):
-    def serve_s3(self):
+    def serve_s3(self, is_limited):
         if not os.path.exists(SERVER):
             self.skipTest("no rclone that serves S3: tools/deps.sh ci")
         port = harness.free_port()
-        (self.bucket / "backups").mkdir(parents=True)
+        (self.bucket / "backups").mkdir(parents=True, exist_ok=True)
         server = subprocess.Popen(
             [SERVER, "serve", "s3", "--quiet", "--addr", f"127.0.0.1:{port}", "--auth-key",
              ",".join(KEYS), self.bucket], env=self.env)
@@ -364,6 +394,12 @@ class Disaster(Copying):
         self.addCleanup(server.kill)
         harness.await_true("it listens", lambda: socket.create_connection(
             ("127.0.0.1", port)).close() is None, despite=(OSError,))
+        if is_limited:
+            LimitedKey.port = port
+            gate = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), LimitedKey))
+            threading.Thread(target=gate.serve_forever, daemon=True).start()
+            self.addCleanup(gate.shutdown)
+            port = gate.server_port
         (self.home / "rclone.conf").write_text(
             f"[s3]\ntype = s3\nprovider = Other\nenv_auth = false\naccess_key_id = {KEYS[0]}\n"
             f"secret_access_key = {KEYS[1]}\nendpoint = http://127.0.0.1:{port}\n"
@@ -371,8 +407,18 @@ class Disaster(Copying):
             f"password = {self.rclone('obscure', 'a passphrase')}")
         self.remote = "offsite:shop"
 
+    def test_a_key_may_be_limited_to_its_bucket_or_create_it(self):
+        with harness.Server(*SMALL) as server:
+            record(server, self.local, 1)
+        for is_limited, remote in (True, "offsite:shop"), (False, "s3:new"):
+            self.serve_s3(is_limited)
+            self.remote = remote
+            self.copy()
+            self.assertLessEqual(set(files(self.local)), set(
+                self.rclone("lsf", "-R", f"{remote}/{source_of(self.local)}").split()))
+
     def test_the_cluster_and_the_volume_are_lost(self):
-        self.serve_s3()
+        self.serve_s3(is_limited=False)
         with cluster.Cluster(3) as nodes, Follower(nodes[0].port, self.local) as follower:
             follower.catches_up()
             copier = self.begin("--every", "1")
