@@ -973,6 +973,33 @@ class Access(Case):
             self.fails("a file holds no users", "import", option, self.path("dump.rdb", b""))
 
 
+class Managed(Case):
+    """A provider's server takes no replica, and its console sets the flags of events."""
+
+    def move(self, flags, *options):
+        source = self.source("--notify-keyspace-events", flags, *options)
+        send(source.port, lines("MSET changed 1 deleted 1 expires 1; HSET hash f 1"))
+        process = self.follow(source)
+        send(source.port, lines("""SET changed 2; DEL deleted; PEXPIREAT expires FAR
+                                   HSET hash f 2; SADD new 1; SELECT 3; SET other 1"""))
+        if flags == "EA":
+            self.await_same(source)
+        self.assertIn("compared: 5 keys are equal\n", self.stop(process))
+        self.assertEqual(state(NODE.port), state(source.port))
+        NODE.command("FLUSHALL")
+        return self.said
+
+    def test_without_config_whatever_events_it_sends(self):
+        without = [word for name in ("SYNC", "PSYNC", "CONFIG")
+                   for word in ("--rename-command", name, "")]
+        for flags in "EA", "E$g", "":
+            self.assertRegex(self.move(flags, *without), "notify-keyspace-events.*console")
+
+    def test_flags_that_can_only_be_read_are_trusted_if_they_are_complete(self):
+        self.assertIn("refuses CONFIG SET", self.move("Ex", *NO_REPLICAS, "-config|set"))
+        self.assertNotIn("once more", self.move("EA", *NO_REPLICAS, "-config|set"))
+
+
 class Following(Case):
     def test_connections_are_closed(self):
         """As by a source with a `timeout`; what was missed comes from the backlog, or anew."""

@@ -34,6 +34,8 @@ struct replica_feed {
 struct events_feed {
     bool is_changed; /* the setting, which had these flags */
     char flags[EVENTS_FLAGS_BYTES];
+    /* The server does not let the setting be read or changed, and that has been said. */
+    bool is_managed;
     uint64_t flushes, reads; /* how often the commands without events were called */
     uint64_t others;         /* a hash of that, for commands whose effects are not known */
     uint64_t infos;          /* calls of INFO: they only rise, unless the statistics are reset */

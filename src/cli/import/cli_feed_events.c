@@ -5,6 +5,8 @@
  * SWAPDB, and what consumers do to a stream.  That these were called shows in its statistics.  So
  * does any other command that may have changed a key without an event, or may have turned them off.
  * That holds only where one process runs all commands, and counts them.
+ *
+ * A managed service has no CONFIG.  Whatever events it sends are followed, but not relied on.
  */
 #include "base/hash.h"
 #include "base/text.h"
@@ -19,31 +21,51 @@ static const char pattern[] = "__keyevent@*__:*";
 
 /* ── the setting ─────────────────────────────────────────────────────────────────────────────── */
 
-static bool flags_set(struct feed *feed, const char *flags)
+static const struct cli_reply *flags_set(struct feed *feed, const char *flags)
 {
     const struct slice args[4] = { slice_from("CONFIG"), slice_from("SET"), slice_from(setting),
                                    slice_from(flags) };
-    return source_ask(feed->source, args, 4) != NULL;
+    return source_try_args(feed->source, args, 4);
+}
+
+static void flags_do_without(struct feed *feed, const char *command)
+{
+    if (!feed->events.is_managed) {
+        printf("%s refuses %s: unless %s has the flags \"EA\", add them in the provider's console, "
+               "or changes arrive only after Ctrl-C\n",
+               feed->source->name, command, setting);
+    }
+    feed->events.is_managed = true;
+    feed_distrust(feed, "its events are not known to be complete");
 }
 
 static bool flags_widen(struct feed *feed)
 {
     struct events_feed *events = &feed->events;
     const struct slice args[3] = { slice_from("CONFIG"), slice_from("GET"), slice_from(setting) };
-    const struct cli_reply *reply = source_ask(feed->source, args, 3);
+    const struct cli_reply *reply = source_try_args(feed->source, args, 3);
     if (reply == NULL) {
         return false;
     }
+    if (reply->count != 3) {
+        flags_do_without(feed, "CONFIG GET");
+        return true;
+    }
     char flags[EVENTS_FLAGS_BYTES];
     char wanted[EVENTS_FLAGS_BYTES + 2];
-    struct slice text = reply->count == 3 ? cli_text(reply, 2) : slice_from("");
+    struct slice text = cli_text(reply, 2);
     (void)snprintf(flags, sizeof(flags), "%.*s", (int)text.size, text.data);
     if (strchr(flags, 'E') != NULL && strchr(flags, 'A') != NULL) {
         return true;
     }
     (void)snprintf(wanted, sizeof(wanted), "%sEA", flags);
-    if (!flags_set(feed, wanted)) {
+    reply = flags_set(feed, wanted);
+    if (reply == NULL) {
         return false;
+    }
+    if (reply->nodes[0].kind == CLI_ERROR) {
+        flags_do_without(feed, "CONFIG SET");
+        return true;
     }
     memcpy(events->flags, flags, sizeof(flags));
     events->is_changed = true;
@@ -54,7 +76,12 @@ static bool flags_widen(struct feed *feed)
 
 bool events_close(struct feed *feed)
 {
-    if (!feed->events.is_changed || flags_set(feed, feed->events.flags)) {
+    if (!feed->events.is_changed) {
+        return true;
+    }
+    const struct cli_reply *reply = flags_set(feed, feed->events.flags);
+    if (reply != NULL &&
+        (reply->nodes[0].kind != CLI_ERROR || source_fail(feed->source, cli_text(reply, 0)))) {
         return true;
     }
     buffer_printf(&feed->source->import->error, "; %s of %s has to be set back by hand to \"%s\"",
