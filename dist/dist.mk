@@ -64,7 +64,7 @@ install: programs                  ## install programs, client library, manual, 
 	@ln -sf libminidb.so.0 '$(to_lib)'/libminidb.so
 	@sed 's|@PREFIX@|$(PREFIX)|; s|@LIBDIR@|$(LIBDIR)|; s|@VERSION@|$(VERSION)|' dist/libminidb.pc.in \
 	  | $(write) '$(to_lib)'/pkgconfig/libminidb.pc
-	@for name in minidb{,-backup,-offsite}.service; do \
+	@for name in minidb{,-backup,-offsite,-standby}.service; do \
 	  $(with_paths) dist/$$name.in | $(write) '$(to_units)'/$$name; \
 	done
 	@install -m 644 dist/minidb-offsite.timer '$(to_units)'
@@ -78,7 +78,7 @@ uninstall:                         ## remove what was installed, but for the dat
 	fi
 	@rm -f '$(to_bin)'/minidb{,-cli,-offsite} '$(to_man)'/minidb{,-cli}.1 '$(to_words)'/minidb{,-cli} \
 	  '$(to_users)' '$(to_files)' '$(to_api)' '$(to_lib)'/libminidb.{so,so.0,a} \
-	  '$(to_lib)'/pkgconfig/libminidb.pc '$(to_units)'/minidb{,-backup}.service \
+	  '$(to_lib)'/pkgconfig/libminidb.pc '$(to_units)'/minidb{,-backup,-standby}.service \
 	  '$(to_units)'/minidb-offsite.{service,timer}
 	@rm -rf '$(to_doc)'
 

@@ -101,41 +101,7 @@ static const char usage[] =
     "  changes               print every commit as a line of JSON, until Ctrl-C\n\n"
     "  --from position       begin after the line that had this position [now]\n"
     "  --match glob          only the changes of keys that match, and flushes\n"
-    "  --timeout time        give up when the feed has stood still for so long [never]\n\n"
-    "Moving data.  What is interrupted goes on with the same command.\n\n"
-    "  backup DIR            write all keys of the cluster into files, while it serves\n"
-    "  backup --follow DIR   keep a base and all changes since, until Ctrl-C\n"
-    "  backup --list DIR     check the files, and show the times that can be restored\n"
-    "  restore DIR           bring a backup into a cluster of any size\n"
-    "  import FILE           bring in an RDB file, an append-only file or an appendonlydir\n"
-    "  import HOST:PORT      bring in the keys of a running Redis or Valkey, or of its cluster\n\n"
-    "  --for server          backup as one RDB file, for redis-7.0, valkey-9.1 ...\n"
-    "  --from backup         with --for: make it of this backup, not of the cluster\n"
-    "  --local               backup of this node's own copy: needs no majority, and may be old\n"
-    "  --retain time         with --follow: how far back a restore can go [7d]\n"
-    "  --metrics address     with --follow: serve /metrics at PORT or HOST:PORT\n"
-    "  --list                see backup --list\n"
-    "  --until time          restore the state of 2026-12-26T14:02:59Z, 14:02, '10 minutes ago',\n"
-    "                        or of a position [the latest]\n"
-    "  --match glob          restore only the keys that match\n"
-    "  --with-users          restore or import the users, too\n"
-    "  --with-settings       restore the settings, too, or import notify-keyspace-events\n"
-    "  --allow-eviction      restore even if the cluster evicts for it\n"
-    "  --memory size         about how much the replay of changes may hold [half of all]\n"
-    "  --replace             keys that exist get the new value [no key may exist]\n"
-    "  --keep                keys that exist stay as they are\n"
-    "  --databases numbers   take only these, as 0,3 [all]\n"
-    "  --follow              of a running Redis: go on with what changes there, until Ctrl-C\n"
-    "  --standby             with --follow, of minidb: stay its standby until STANDBY PROMOTE\n"
-    "  --new-source id       with --follow: let a standby or backup go on with this other source\n"
-    "  --no-compare          do not compare both sides\n"
-    "  --one-node            of a Redis Cluster: only the node that is named\n"
-    "  --skip-functions      leave functions and scripts behind\n"
-    "  --skip-module-data    it is no failure that what modules keep stays behind\n"
-    "  --source-pass word    password of the Redis; better in MINIDB_SOURCE_PASSWORD\n"
-    "  --source-user name    its user name\n"
-    "  --source-tls          speak TLS with it; --source-cacert, --source-cert and so on as "
-    "above\n";
+    "  --timeout time        give up when the feed has stood still for so long [never]\n\n";
 
 enum mode {
     MODE_COMMANDS,
@@ -180,6 +146,7 @@ struct options {
 static int usage_show(void)
 {
     (void)fputs(usage, stdout);
+    cli_move_help_all();
     return EXIT_SUCCESS;
 }
 
@@ -470,7 +437,7 @@ static int move_parse(struct options *options, int argc, char **argv)
         bool is_option = next[0] == '-' && next[1] != '\0';
         int status = 0;
         if (is_one_of(next, "--help", NULL)) {
-            return usage_show();
+            return cli_move_help(word) ? EXIT_SUCCESS : usage_show();
         }
         if (is_option && !plain_option(options, next)) {
             status = at + 1 < argc ? value_option(options, next, argv[at + 1]) : -1;
@@ -527,10 +494,8 @@ static int options_check(const struct options *options)
         return usage_error("--match goes only with ", "changes and restore");
     }
     if ((options->move.with_users || options->move.with_settings) &&
-        ((options->mode != MODE_RESTORE && options->mode != MODE_IMPORT) ||
-         options->move.is_standby)) {
-        return usage_error("--with-users and --with-settings go only with ",
-                           "restore, and import without --standby");
+        options->mode != MODE_RESTORE && options->mode != MODE_IMPORT) {
+        return usage_error("--with-users and --with-settings go only with ", "restore and import");
     }
     const char *why = archive_options_check(&options->move, options->mode == MODE_BACKUP,
                                             options->mode == MODE_RESTORE, options->operand);
@@ -838,7 +803,10 @@ static int cli_run(struct cli *cli, const struct options *options, int argc, cha
     if (options->move.lists) {
         return archive_list_run(options->operand);
     }
-    bool needs_none = options->mode == MODE_BACKUP && options->move.from != NULL;
+    /* A service opens the connection itself, because it knows other nodes than the named one. */
+    bool needs_none = options->mode == MODE_BACKUP
+                          ? options->move.from != NULL || options->move.follows
+                          : options->mode == MODE_IMPORT && options->move.state_dir != NULL;
     if (!needs_none && options->mode != MODE_STOP && cli_conn_open(&cli->conn) < 0) {
         (void)fprintf(stderr, "minidb-cli: %s\n", cli->conn.error);
         return EXIT_FAILURE;

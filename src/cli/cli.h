@@ -39,7 +39,7 @@ int cli_latency_history_run(struct cli *cli, uint32_t interval_ms);
 int cli_stat_run(struct cli *cli, uint32_t interval_ms);
 
 /* After a command that goes on in the background (BGSAVE, SNAPSHOT): shows how far it is, on a
- * terminal, until it has ended or Ctrl-C. */
+ * terminal, until it has ended or Ctrl-C.  After STANDBY PROMOTE: says what may be missing. */
 void cli_watch(struct cli *cli, const struct slice *args, uint32_t count);
 /* Behind the first reply to a command that cli_is_stream: prints all that follows, and closes the
  * connection.  False: it broke, and conn.error says how. */

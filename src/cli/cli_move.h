@@ -43,6 +43,8 @@ struct cli_move_options {
 
     /* cli/archive/options.h; 0 is the default. */
     bool lists, with_users, with_settings, allows_eviction;
+    /* An applier that runs as a service keeps its state here (cli/standby/cli_service.h). */
+    const char *state_dir;
     uint16_t metrics_port;
     struct slice metrics_host;
     uint64_t retain_ms, memory_bytes;
@@ -71,7 +73,12 @@ bool cli_fail(struct buffer *error, const char *format, ...) __attribute__((form
 /* The same with a text that may be long: an error of a server. */
 bool cli_fail_text(struct buffer *error, struct slice text);
 
-/* The cluster is cli->conn, and open. */
+/* Prints the --help of one of the three commands.  False: it is none of them. */
+bool cli_move_help(const char *command);
+/* Prints their part of the program's --help. */
+void cli_move_help_all(void);
+
+/* The cluster is cli->conn.  It is open, unless there is an options->state_dir. */
 int cli_backup_run(struct cli *cli, const struct cli_move_options *options, const char *dir);
 /* The same without users and settings, and without a word at the end, unless it fails. */
 bool cli_backup_write(struct cli *cli, const char *dir);

@@ -22,6 +22,7 @@ FILES = {
     "usr/local/lib/systemd/system/minidb-backup.service",
     "usr/local/lib/systemd/system/minidb-offsite.service",
     "usr/local/lib/systemd/system/minidb-offsite.timer",
+    "usr/local/lib/systemd/system/minidb-standby.service",
     "usr/local/lib/sysusers.d/minidb.conf", "usr/local/lib/tmpfiles.d/minidb.conf",
     SHARE + "man/man1/minidb.1", SHARE + "man/man1/minidb-cli.1",
     SHARE + "bash-completion/completions/minidb", SHARE + "bash-completion/completions/minidb-cli",
@@ -34,7 +35,7 @@ MANUAL = {"README.md", "CHANGELOG.md", "examples/monitoring/alerts.yml",
 SERVER_FILES = {
     "etc/minidb/minidb.conf", "lib/systemd/system/minidb.service", "usr/bin/minidb",
     "lib/systemd/system/minidb-backup.service", "lib/systemd/system/minidb-offsite.service",
-    "lib/systemd/system/minidb-offsite.timer",
+    "lib/systemd/system/minidb-offsite.timer", "lib/systemd/system/minidb-standby.service",
     "usr/lib/sysusers.d/minidb.conf", "usr/lib/tmpfiles.d/minidb.conf",
     "usr/share/bash-completion/completions/minidb", "usr/share/man/man1/minidb.1.gz",
 }
@@ -186,7 +187,7 @@ class Files(Installed):
             self.assertNotIn("minidb", run("systemd-analyze", "verify", "--man=no", *copies).stderr)
 
     def test_systemd_never_gives_up_on_a_service_that_it_restarts(self):
-        for name in ("/minidb.service", "/minidb-backup.service"):
+        for name in ("/minidb.service", "/minidb-backup.service", "/minidb-standby.service"):
             path, = (path for path in FILES if path.endswith(name))
             unit, service = self.read(path).split("[Service]")
             self.assertIn("\nStartLimitIntervalSec=0\n", unit)

@@ -8,6 +8,7 @@ import os
 import random
 import re
 import resource
+import shlex
 import shutil
 import signal
 import socket
@@ -292,6 +293,24 @@ class Import(harness.TestCase):
             status, out, err = run(NODES[0].port, "import", address)
             self.assertEqual((status, out), (1, ""), address)
             self.assertRegex(err, r"^minidb-cli: [^\n]+\n$")
+
+
+class Help(harness.TestCase):
+    def test_each_command_has_its_own_with_examples_that_it_accepts(self):
+        home = self.enterContext(tempfile.TemporaryDirectory())
+        closed = self.enterContext(socket.socket())
+        closed.bind(("127.0.0.1", 0))
+        port = closed.getsockname()[1]
+        own = {"backup": "--retain", "restore": "--allow-eviction", "import": "--source-user"}
+        for task, option in own.items():
+            text = run(port, task, "--help")[1]
+            self.assertEqual([one for one in (*own.values(), "--scan") if one in text], [option])
+            examples = re.findall(rf"(?m)^    minidb-cli (?:-h db1 )?({task} .*)", text)
+            self.assertGreaterEqual(len(examples), 3)
+            for line in examples:
+                line = re.sub(r"\w+:\d+$", f"127.0.0.1:{port}", line).replace("/backups/", "")
+                status, _, errors = run(port, *shlex.split(line), cwd=home)
+                self.assertEqual(status, 1, errors)     # Wrong usage would give 2.
 
 
 class Interrupted(harness.TestCase):

@@ -4,6 +4,7 @@
  *   20261226T140000.000Z.base/       a base: an ordinary backup with its position
  *   20261226T140100.000Z.aof         a finished increment (increment.h)
  *   20261226T140200.000Z.aof.open    the increment that is being written
+ *   nodes                            the cluster's members (cli/changes/cli_contacts.h)
  *
  * There is no manifest, which a copy could hold in another state than the files.  Names give the
  * order; positions say whether one file continues another.
@@ -105,6 +106,7 @@ uint32_t archive_increment_of(const struct archive *archive, const struct archiv
 void archive_walk(const struct archive *archive, const struct archive_base *base,
                   struct archive_span *span);
 
-/* `backup --follow` (follow.c) and `backup --list` (list.c).  They return the exit status. */
+/* `backup --follow` (follow.c) and `backup --list` (list.c).  They return the exit status.
+ * The first opens cli->conn itself. */
 int archive_follow_run(struct cli *cli, const struct cli_move_options *options, const char *dir);
 int archive_list_run(const char *dir);

@@ -15,6 +15,7 @@
 #include "cli/archive/writer.h"
 #include "cli/backup/cli_receipt.h"
 #include "cli/changes/cli_changes.h"
+#include "cli/changes/cli_contacts.h"
 #include "cli/changes/cli_guard.h"
 #include "cli/cli_tls.h"
 #include "client/client_feed.h"
@@ -37,6 +38,7 @@ enum outcome { GOES_ON, RETRIES, HAS_GAP, STOPS, FAILS };
 struct follower {
     struct cli *cli;
     struct cli_nodes nodes;
+    struct cli_contacts contacts;
     struct minidb_feed *feed; /* of the session */
     /* The next receipt is due at this time. */
     uint64_t receipt_ms;
@@ -302,6 +304,7 @@ static bool recording_begin(struct follower *follower, struct position position,
         return false;
     }
     follower->is_after_gap = false;
+    cli_contacts_save(&follower->contacts, &follower->nodes);
     printf("%s: records the changes after %s\n", writer->dir,
            cli_time_show(writer->state.time_ms).text);
     return true;
@@ -339,6 +342,7 @@ static bool heartbeat_take(struct follower *follower, uint64_t stamp, uint64_t t
     if (is_good) {
         heartbeat_note(follower);
         receipt_send(follower);
+        cli_contacts_save(&follower->contacts, &follower->nodes);
     }
     return is_good;
 }
@@ -524,6 +528,7 @@ int archive_follow_run(struct cli *cli, const struct cli_move_options *options, 
     uint64_t retain_ms = options->retain_ms != 0 ? options->retain_ms : ARCHIVE_RETAIN_MS;
     struct follower follower = {
         .cli = cli,
+        .contacts = { .dir = dir, .file = "nodes" },
         .new_source = options->new_source,
         .writer = { .dir = dir, .fd = -1, .error = &follower.error },
         .upkeep = { .dir = dir, .nodes = &follower.nodes, .retain_ms = retain_ms },
@@ -532,11 +537,12 @@ int archive_follow_run(struct cli *cli, const struct cli_move_options *options, 
     };
     follower.metrics.restorable_ms = follower.complete_ms = follower.heartbeat_ms = client_now_ms();
     (void)setvbuf(stdout, NULL, _IOLBF, 0);
-    cli->conn.greeting_ms = cli->conn.connect_ms; /* a frozen node is passed over */
+    bool is_open = cli_contacts_open(&follower.contacts, &cli->conn, &follower.error);
     cli_nodes_init(&follower.nodes, &cli->conn);
+    cli_contacts_recall(&follower.contacts, &follower.nodes);
     sidecar_watch_init(&follower.watch, &cli->conn);
     signals_set(&follower.stops);
-    bool is_good = directory_take(&follower) &&
+    bool is_good = is_open && directory_take(&follower) &&
                    (options->metrics_port == 0 ||
                     backup_metrics_open(&follower.metrics, options->metrics_host,
                                         options->metrics_port, &follower.error)) &&

@@ -58,6 +58,9 @@ bool archive_option(struct cli_move_options *options, const char *name, const ch
     } else if (strcmp(name, "--match") == 0) {
         *out_why = options->match == NULL ? NULL : "the option is given twice";
         options->match = value;
+    } else if (strcmp(name, "--state-dir") == 0) {
+        *out_why = text.size > 0 ? NULL : "it takes a directory";
+        options->state_dir = value;
     } else if (strcmp(name, "--retain") == 0) {
         /* A bare 7 that was meant as days would delete nearly everything. */
         bool is_good = duration_parse(text, DURATION_S, DURATION_MS, &options->retain_ms) &&
@@ -128,6 +131,9 @@ const char *archive_options_check(const struct cli_move_options *options, bool i
     }
     if (!reads && (options->until != NULL || options->memory_bytes != 0)) {
         return "--until and --memory go only with restore, and with backup --for --from";
+    }
+    if (options->state_dir != NULL && !options->is_standby) {
+        return "--state-dir goes only with import --follow --standby";
     }
     if (!is_restore && options->allows_eviction) {
         return "--allow-eviction goes only with restore";

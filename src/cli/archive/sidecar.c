@@ -4,7 +4,6 @@
 #include "cli/archive/sidecar.h"
 
 #include "base/crc32c.h"
-#include "base/mem.h"
 #include "cli/backup/cli_files.h"
 
 #include <errno.h>
@@ -14,9 +13,6 @@
 
 #define SUM_LINE "# crc32c %08" PRIx32 "\n"
 enum { SUM_LINE_BYTES = 18, ASK_TRIES = 3 };
-
-/* It holds for the whole cluster, but has the commands of a node's option. */
-static const char events[] = "notify-keyspace-events";
 
 /* ── files ───────────────────────────────────────────────────────────────────────────────────── */
 
@@ -49,6 +45,42 @@ static bool file_read(const char *dir, const char *name, struct buffer *out, str
     buffer_append(out, file.bytes.data, size);
     mapped_close(&file);
     return is_good || cli_fail(error, "%s: it is damaged", file.path);
+}
+
+void sidecar_recall(const char *dir, const char *name, struct buffer *out)
+{
+    struct buffer ignored = { 0 };
+    if (dir != NULL && !file_read(dir, name, out, &ignored)) {
+        out->size = 0;
+    }
+    buffer_free(&ignored);
+}
+
+static bool file_replace(const char *dir, const char *name, struct slice text, struct buffer *error)
+{
+    char draft[64];
+    struct buffer copy = { 0 };
+    (void)snprintf(draft, sizeof(draft), "%s.open", name);
+    buffer_append_slice(&copy, text);
+    if (!file_write(dir, draft, &copy, error)) {
+        return false;
+    }
+    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    bool is_good = (fd >= 0 && renameat(fd, draft, fd, name) == 0 && fsync(fd) == 0) ||
+                   cli_fail(error, "%s/%s: %s", dir, name, strerror(errno));
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    return is_good;
+}
+
+bool sidecar_keep(const char *dir, const char *name, struct slice text, struct buffer *error)
+{
+    struct buffer old = { 0 };
+    sidecar_recall(dir, name, &old);
+    bool is_same = slice_equal(buffer_slice(&old), text);
+    buffer_free(&old);
+    return is_same || file_replace(dir, name, text, error);
 }
 
 bool sidecar_write_position(const char *dir, struct position position, struct buffer *error)
@@ -104,33 +136,24 @@ struct cli_origin sidecar_read_origin(const char *dir)
 
 /* ── saving ──────────────────────────────────────────────────────────────────────────────────── */
 
-void sidecar_lines_add(struct buffer *text, const struct cli_reply *reply, uint32_t per_line)
-{
-    for (uint32_t i = 1; i < reply->count; i++) {
-        buffer_append_slice(text, cli_text(reply, i));
-        buffer_append_byte(text, i % per_line == 0 ? '\n' : ' ');
-    }
-}
+struct saving {
+    struct cli_nodes *nodes;
+    struct cli_conn *conn;
+    struct buffer *error;
+};
 
-/* Appends the lines of the reply.  False: *why. */
-static bool lines_ask(struct cli_nodes *nodes, struct cli_conn *conn, const char *command,
-                      uint32_t per_line, struct buffer *text, struct slice *why)
+static const struct cli_reply *saving_ask(void *context, const struct slice *args, uint32_t count)
 {
-    const struct cli_reply *reply = &conn->link.parser.reply;
-    struct slice args[4];
-    uint32_t count = 0;
-    for (struct slice rest = slice_from(command); rest.size > 0 && count < ARRAY_COUNT(args);) {
-        args[count++] = cli_word_next(&rest);
-    }
+    struct saving *saving = context;
+    struct cli_conn *conn = saving->conn;
     for (int tries = 1; conn->link.fd < 0 || cli_conn_command(conn, args, count) < 0; tries++) {
-        if (nodes == NULL || tries == ASK_TRIES || cli_nodes_open(nodes, conn) < 0) {
-            *why = slice_from(conn->error);
-            return false;
+        if (saving->nodes == NULL || tries == ASK_TRIES ||
+            cli_nodes_open(saving->nodes, conn) < 0) {
+            (void)cli_fail(saving->error, "%s", conn->error);
+            return NULL;
         }
     }
-    sidecar_lines_add(text, reply, per_line);
-    *why = cli_text(reply, 0);
-    return reply->nodes[0].kind != CLI_ERROR;
+    return &conn->link.parser.reply;
 }
 
 static void warn_left_out(const char *what, const char *right, struct slice why)
@@ -143,27 +166,23 @@ bool sidecars_save(struct cli_nodes *nodes, struct cli_conn *conn, const char *d
                    struct buffer *error)
 {
     struct buffer text = { 0 };
+    struct saving saving = { nodes, conn, error };
+    const struct carry_server server = { saving_ask, &saving };
     struct slice why;
-    if (!lines_ask(nodes, conn, "ACL LIST", 1, &text, &why)) {
-        if (conn->link.fd < 0) {
-            return cli_fail_text(error, why);
-        }
-        warn_left_out("users", "+acl|list", why);
-    } else if (text.size > 0 && !file_write(dir, "users.acl", &text, error)) {
+    if (!carry_users_read(server, &text, &why)) {
         return false;
     }
-    /* An older server may not know the settings of a cluster. */
-    bool is_told = lines_ask(nodes, conn, "CONFIG GET notify-keyspace-events", 2, &text, &why) &&
-                   (lines_ask(nodes, conn, "CONFIG GET CLUSTER *", 2, &text, &why) ||
-                    slice_begins(why, "ERR "));
-    if (conn->link.fd < 0) {
-        buffer_free(&text);
-        return cli_fail_text(error, why);
+    if (text.size == 0) {
+        warn_left_out("users", "+acl|list", why);
+    } else if (!file_write(dir, "users.acl", &text, error)) {
+        return false;
     }
-    if (!is_told) {
+    bool is_good = carry_settings_read(server, &text, &why);
+    if (is_good && text.size == 0) {
         warn_left_out("settings", "+config|get", why);
+    } else if (is_good) {
+        is_good = file_write(dir, "settings", &text, error);
     }
-    bool is_good = !is_told || text.size == 0 || file_write(dir, "settings", &text, error);
     buffer_free(&text);
     return is_good;
 }
@@ -173,11 +192,15 @@ bool sidecars_save(struct cli_nodes *nodes, struct cli_conn *conn, const char *d
 bool sidecars_read(struct sidecars *sidecars, const char *dir, const struct sidecars *later,
                    const struct cli_move_options *options, struct buffer *error)
 {
-    if (later != NULL && options->with_users) {
+    if (later != NULL) {
         buffer_append_slice(&sidecars->users, buffer_slice(&later->users));
-    }
-    if (later != NULL && options->with_settings) {
         buffer_append_slice(&sidecars->settings, buffer_slice(&later->settings));
+    }
+    if (!options->with_users && sidecars->users.size == 0) {
+        sidecar_recall(dir, "users.acl", &sidecars->users);
+    }
+    if (!options->with_settings && sidecars->settings.size == 0) {
+        sidecar_recall(dir, "settings", &sidecars->settings);
     }
     bool has_users = !options->with_users || sidecars->users.size > 0 ||
                      file_read(dir, "users.acl", &sidecars->users, error);
@@ -196,104 +219,68 @@ void sidecars_free(struct sidecars *sidecars)
     buffer_free(&sidecars->settings);
 }
 
-struct tally {
-    const char *what;
-    uint32_t taken, refused;
-};
-
-static void change_send(struct cli_load *load, const struct slice *args, uint32_t count,
-                        struct slice name, struct tally *tally)
+bool sidecars_preview(const struct sidecars *sidecars, struct carry *carry)
 {
-    const struct cli_reply *reply = load->error->size == 0 ? load_ask(load, 0, args, count) : NULL;
-    if (reply != NULL && reply->nodes[0].kind == CLI_ERROR) {
-        printf("not taken: the %s %.*s: %.*s\n", tally->what, (int)name.size, name.data,
-               (int)cli_text(reply, 0).size, cli_text(reply, 0).data);
-        tally->refused += 1;
-    } else if (reply != NULL) {
-        tally->taken += 1;
+    if (sidecars->settings.size == 0) {
+        carry_say(carry, "not taken: settings, which the backup does not hold");
     }
-}
-
-/* A standalone node shows the settings of a cluster, but refuses to set them. */
-static bool setting_is(struct cli_load *load, struct slice name, struct slice value)
-{
-    const struct slice args[] = { slice_from("CONFIG"), slice_from("GET"), slice_from("CLUSTER"),
-                                  name };
-    const struct cli_reply *reply = load_ask(load, 0, args, ARRAY_COUNT(args));
-    return reply != NULL && reply->count == 3 && slice_equal(cli_text(reply, 2), value);
-}
-
-static void settings_restore(struct slice text, struct cli_load *load, struct tally *tally)
-{
-    for (struct slice line; cli_line_next(&text, &line);) {
-        struct slice args[5] = { slice_from("CONFIG"), slice_from("SET"), slice_from("CLUSTER") };
-        struct slice name = cli_word_next(&line);
-        uint32_t count = slice_equal_nocase(name, events) ? 2 : 3;
-        if (count == 3 && setting_is(load, name, line)) {
-            tally->taken += 1;
-            continue;
-        }
-        args[count++] = name;
-        args[count++] = line;
-        change_send(load, args, count, name, tally);
+    if (sidecars->users.size == 0) {
+        carry_say(carry, "not taken: users, which the backup does not hold");
     }
+    return carry_settings_preview(carry, buffer_slice(&sidecars->settings)) &&
+           (carry->with_users ||
+            carry_users(carry, buffer_slice(&sidecars->users), slice_from(""), 0));
 }
 
-static void user_restore(struct slice name, struct slice rules, struct cli_load *load,
-                         struct tally *tally)
+/* Counts the settings that the target now has as the backup has them. */
+static bool settings_restore(struct slice text, struct carry *carry)
 {
-    struct slice *args = mem_alloc((rules.size + 4) * sizeof(*args));
     uint32_t count = 0;
-    args[count++] = slice_from("ACL");
-    args[count++] = slice_from("SETUSER");
-    args[count++] = name;
-    args[count++] = slice_from("reset");
-    while (rules.size > 0) {
-        args[count++] = cli_word_next(&rules);
+    if (!carry_settings(carry, text)) {
+        return false;
     }
-    change_send(load, args, count, name, tally);
-    mem_free(args);
+    for (struct slice line; cli_line_next(&text, &line);) {
+        count += !slice_begins(line, "together ");
+    }
+    printf("restored: %u settings\n", count - carry->refusals);
+    return true;
 }
 
 /* The user who restores comes last, since it may lose the right to go on. */
-static void users_restore(struct slice text, struct cli_load *load, struct tally *tally)
+static bool users_restore(struct slice text, struct carry *carry)
 {
-    const struct slice ask[] = { slice_from("ACL"), slice_from("WHOAMI") };
-    const struct cli_reply *reply = load_ask(load, 0, ask, 2);
-    struct buffer own = { 0 };
-    struct slice own_rules = { 0 };
+    const struct cli_reply *reply = carry_ask(carry->target, "ACL WHOAMI");
     if (reply == NULL) {
-        return;
+        return false;
     }
+    struct buffer own = { 0 };
+    struct slice own_line = { 0 };
+    uint32_t refusals = carry->refusals;
+    uint32_t sent = 0;
+    bool is_good = true;
     buffer_append_slice(&own, cli_text(reply, 0));
-    for (struct slice line; cli_line_next(&text, &line);) {
-        (void)cli_word_next(&line); /* "user" */
-        struct slice name = cli_word_next(&line);
-        if (slice_equal(name, buffer_slice(&own))) {
-            own_rules = line;
+    for (struct slice line; is_good && cli_line_next(&text, &line);) {
+        if (slice_equal(carry_user_name(line), buffer_slice(&own))) {
+            own_line = line;
         } else {
-            user_restore(name, line, load, tally);
+            is_good = carry_user_write(carry, line);
+            sent += is_good;
         }
     }
-    if (own_rules.size > 0 && tally->refused == 0) {
-        user_restore(buffer_slice(&own), own_rules, load, tally);
-    } else if (own_rules.size > 0) {
+    if (own_line.size > 0 && is_good && carry->refusals == refusals) {
+        is_good = carry_user_write(carry, own_line);
+        sent += is_good;
+    } else if (own_line.size > 0) {
         printf("not taken: the user %.*s, so that it can still log in\n", (int)own.size, own.data);
     }
+    printf("restored: %u users\n", sent - (carry->refusals - refusals));
     buffer_free(&own);
+    return is_good;
 }
 
-bool sidecars_restore(const struct sidecars *sidecars, struct cli_load *load)
+bool sidecars_restore(const struct sidecars *sidecars, struct carry *carry)
 {
-    struct tally settings = { .what = "setting" };
-    struct tally users = { .what = "user" };
-    if (sidecars->settings.size > 0) {
-        settings_restore(buffer_slice(&sidecars->settings), load, &settings);
-        printf("restored: %u settings\n", settings.taken);
-    }
-    if (sidecars->users.size > 0) {
-        users_restore(buffer_slice(&sidecars->users), load, &users);
-        printf("restored: %u users\n", users.taken);
-    }
-    return load->error->size == 0 && settings.refused + users.refused == 0;
+    return (!carry->with_settings || settings_restore(buffer_slice(&sidecars->settings), carry)) &&
+           (!carry->with_users || users_restore(buffer_slice(&sidecars->users), carry)) &&
+           carry->refusals == 0;
 }

@@ -9,6 +9,7 @@
 
 #include "base/position.h"
 #include "cli/backup/cli_origin.h"
+#include "cli/carry/carry.h"
 #include "cli/load/cli_load.h"
 
 MUST_USE bool sidecar_write_position(const char *dir, struct position position,
@@ -19,8 +20,12 @@ MUST_USE bool sidecar_read_position(const char *dir, struct position *out, struc
 MUST_USE bool sidecar_write_origin(const char *dir, struct cli_origin origin, struct buffer *error);
 struct cli_origin sidecar_read_origin(const char *dir);
 
-/* Appends the elements of a reply, so many on a line. */
-void sidecar_lines_add(struct buffer *text, const struct cli_reply *reply, uint32_t per_line);
+/* These keep the state of a service in such a file.  It is replaced atomically, if it differs. */
+MUST_USE bool sidecar_keep(const char *dir, const char *name, struct slice text,
+                           struct buffer *error);
+/* `out` stays empty if the file is missing or damaged, or if `dir` is NULL. */
+void sidecar_recall(const char *dir, const char *name, struct buffer *out);
+
 /* Saves users and settings.  What the server refuses to tell is left out, with a warning.
  * `nodes`: where to go on if the connection breaks; NULL: nowhere. */
 MUST_USE bool sidecars_save(struct cli_nodes *nodes, struct cli_conn *conn, const char *dir,
@@ -31,11 +36,14 @@ struct sidecars {
     struct buffer users, settings;
 };
 
-/* Reads those that the options ask for.  What `later` has, if not NULL, stands for its file. */
+/* Reads both; only those that the options ask for have to be there.  What `later` has, if not NULL,
+ * stands for its file. */
 MUST_USE bool sidecars_read(struct sidecars *sidecars, const char *dir,
                             const struct sidecars *later, const struct cli_move_options *options,
                             struct buffer *error);
-/* The last step of a restore, since its own login may end with it.  False: load->error, or
+/* Names what will stay behind, while there is time to begin again.  False: the target is lost. */
+MUST_USE bool sidecars_preview(const struct sidecars *sidecars, struct carry *carry);
+/* The last step of a restore, since its own login may end with it.  False: the target is lost, or
  * something was refused and has been named. */
-MUST_USE bool sidecars_restore(const struct sidecars *sidecars, struct cli_load *load);
+MUST_USE bool sidecars_restore(const struct sidecars *sidecars, struct carry *carry);
 void sidecars_free(struct sidecars *sidecars);

@@ -19,12 +19,14 @@ enum {
 static const struct {
     const char *request;
     char kind;
-    uint32_t per_line;
+    void (*add)(struct buffer *text, const struct cli_reply *reply);
 } questions[] = {
-    { "ACL LIST\r\n", USERS, 1 },
-    { "CONFIG GET notify-keyspace-events\r\n", SETTINGS, 2 },
-    { "CONFIG GET CLUSTER *\r\n", SETTINGS, 2 },
+    { "ACL LIST\r\n", USERS, carry_users_add },
+    { "CONFIG GET " CARRY_OPTIONS "\r\n", SETTINGS, carry_settings_add },
+    { "CONFIG GET CLUSTER *\r\n", SETTINGS, carry_settings_add },
 };
+
+enum { ALL_QUESTIONS = (1u << ARRAY_COUNT(questions)) - 1 };
 
 void sidecar_watch_init(struct sidecar_watch *watch, const struct cli_conn *like)
 {
@@ -38,6 +40,20 @@ void sidecar_watch_deinit(struct sidecar_watch *watch)
     cli_conn_deinit(&watch->conn);
     sidecars_free(&watch->answers);
     sidecars_free(&watch->recorded);
+}
+
+void sidecar_watch_need(struct sidecar_watch *watch, bool needs_users, bool needs_settings)
+{
+    for (uint32_t i = 0; i < ARRAY_COUNT(questions); i++) {
+        bool is_needed = questions[i].kind == USERS ? needs_users : needs_settings;
+        watch->optional |= is_needed ? 0 : 1u << i;
+    }
+}
+
+static uint32_t questions_due(const struct sidecar_watch *watch)
+{
+    uint32_t resting = watch->retry_beats > 0 ? watch->refused : watch->refused & watch->optional;
+    return ALL_QUESTIONS & ~resting;
 }
 
 static void hang_up(struct sidecar_watch *watch)
@@ -60,7 +76,8 @@ static struct buffer *text_of(struct sidecars *sidecars, char kind)
 
 static void warn(struct sidecar_watch *watch, struct slice why)
 {
-    if (cli_trouble_is_news(&watch->trouble, why, client_now_ms())) {
+    if (watch->optional != ALL_QUESTIONS &&
+        cli_trouble_is_news(&watch->trouble, why, client_now_ms())) {
         (void)fprintf(stderr,
                       "minidb-cli: changes of users or settings are not recorded: %.*s; "
                       "it keeps asking\n",
@@ -79,7 +96,7 @@ static void ask(struct sidecar_watch *watch)
     sidecars_free(&watch->answers);
     watch->is_spoiled = false;
     for (uint32_t i = 0; i < ARRAY_COUNT(questions); i++) {
-        if ((watch->refused >> i & 1) == 0 || watch->retry_beats == 0) {
+        if ((questions_due(watch) >> i & 1) != 0) {
             buffer_append_text(&conn->output, questions[i].request);
             watch->awaited |= 1u << i;
         }
@@ -96,8 +113,7 @@ static void answer_take(struct sidecar_watch *watch, const struct cli_reply *rep
     watch->awaited &= ~(1u << at);
     if (reply->nodes[0].kind != CLI_ERROR) {
         watch->refused &= ~(1u << at);
-        sidecar_lines_add(text_of(&watch->answers, questions[at].kind), reply,
-                          questions[at].per_line);
+        questions[at].add(text_of(&watch->answers, questions[at].kind), reply);
     } else if (slice_begins(error, "NOPERM ") ||
                (slice_begins(error, "ERR ") && !slice_begins(error, "ERR max number"))) {
         if ((watch->refused >> at & 1) == 0 &&
@@ -140,7 +156,7 @@ static void changes_put(struct sidecar_watch *watch, struct buffer *notes)
 {
     change_put(watch, USERS, notes);
     change_put(watch, SETTINGS, notes);
-    if (watch->refused == 0 && cli_trouble_end(&watch->trouble)) {
+    if ((watch->refused & ~watch->optional) == 0 && cli_trouble_end(&watch->trouble)) {
         (void)fprintf(stderr, "minidb-cli: changes of users and settings are recorded again\n");
     }
 }
@@ -174,8 +190,7 @@ void sidecar_watch_beat(struct sidecar_watch *watch, const struct client_node *n
     } else if (watch->awaited != 0 && (conn->link.fd < 0 || watch->rest_beats == 0)) {
         give_up(watch);
     }
-    if (watch->awaited == 0 && watch->rest_beats == 0 &&
-        (watch->refused != (1u << ARRAY_COUNT(questions)) - 1 || watch->retry_beats == 0)) {
+    if (watch->awaited == 0 && watch->rest_beats == 0 && questions_due(watch) != 0) {
         ask(watch);
     }
 }

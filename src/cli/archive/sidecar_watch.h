@@ -20,11 +20,15 @@ struct sidecar_watch {
     bool was_lost;        /* the last questions got no answer */
     bool is_spoiled;      /* an answer was an error that passes */
     uint32_t rest_beats;  /* until the next questions, or until those are given up */
+    /* These questions, a bit for each, are not asked again after a refusal. */
+    uint32_t optional;
     struct cli_trouble trouble;
 };
 
 void sidecar_watch_init(struct sidecar_watch *watch, const struct cli_conn *like);
 void sidecar_watch_deinit(struct sidecar_watch *watch);
+/* At first both are needed.  The watch neither insists on what is not, nor warns of it. */
+void sidecar_watch_need(struct sidecar_watch *watch, bool needs_users, bool needs_settings);
 /* What was recorded no longer counts, and what was refused is asked again. */
 void sidecar_watch_reset(struct sidecar_watch *watch);
 /* For each heartbeat of `node` that has not waited in a socket.  Appends what it is to carry. */

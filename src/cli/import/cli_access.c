@@ -4,13 +4,10 @@
 #include "cli/import/cli_access.h"
 
 #include "base/event_classes.h"
-#include "base/mem.h"
 #include "cli/import/cli_key_set.h"
 #include "cli/import/cli_words.h"
 
 #include <stdio.h>
-
-enum { NAMES_MAX = 10 }; /* in one line */
 
 static const char setting[] = "notify-keyspace-events";
 static const char plain_default[] = "user default on nopass ~* &* +@all";
@@ -21,11 +18,6 @@ void access_free(struct access *access)
     buffer_free(&access->events);
 }
 
-static bool is_error(const struct cli_reply *reply)
-{
-    return reply->nodes[0].kind == CLI_ERROR;
-}
-
 /* ── lists of users ──────────────────────────────────────────────────────────────────────────── */
 
 struct users {
@@ -34,12 +26,6 @@ struct users {
     bool is_open;          /* `default` needs no password */
 };
 
-static struct slice name_of(struct slice line)
-{
-    (void)cli_word_next(&line);
-    return cli_word_next(&line);
-}
-
 /* Of two users with one name the first stays.  Each gets a rule for channels, or it would have
  * those of the cluster's acl-pubsub-default: `unsaid`, where the server lists none. */
 static void users_add(struct users *users, const struct cli_reply *reply, const char *unsaid)
@@ -47,10 +33,10 @@ static void users_add(struct users *users, const struct cli_reply *reply, const 
     struct buffer line = { 0 };
     for (uint32_t i = 1; i < reply->count; i++) {
         struct slice rest = cli_text(reply, i);
-        if (key_set_has(&users->names.set, 0, name_of(rest))) {
+        if (key_set_has(&users->names.set, 0, carry_user_name(rest))) {
             continue;
         }
-        key_list_add(&users->names, name_of(rest));
+        key_list_add(&users->names, carry_user_name(rest));
         line.size = 0;
         bool has_channels = false;
         for (uint32_t at = 0; rest.size > 0; at++) {
@@ -82,39 +68,15 @@ static void users_free(struct users *users)
     key_list_free(&users->lines);
 }
 
-struct names {
-    struct buffer text;
-    uint32_t count;
-};
-
-static void names_add(struct names *names, struct slice name)
-{
-    char shown[LOAD_SAMPLE_BYTES * 4];
-    load_show_key(name, shown);
-    if (++names->count <= NAMES_MAX + 1) {
-        buffer_printf(&names->text, "%s%s", names->count > 1 ? ", " : "",
-                      names->count <= NAMES_MAX ? shown : "...");
-    }
-}
-
-/* Frees them. */
-static void names_say(struct names *names, const char *verdict, const char *why)
-{
-    if (names->count > 0) {
-        printf("%s: %u users (%.*s)%s\n", verdict, names->count, (int)names->text.size,
-               names->text.data, why);
-    }
-    buffer_free(&names->text);
-}
-
 /* ── users ───────────────────────────────────────────────────────────────────────────────────── */
 
 struct bringing {
     struct access *access;
     struct import *import;
+    struct carry carry;
     struct users theirs, ours;
     struct buffer own; /* the name of the user that imports */
-    struct names taken, kept, left;
+    struct carry_names taken, kept, left;
     bool is_last;
 };
 
@@ -127,8 +89,8 @@ static bool theirs_read(struct bringing *bringing, struct sources *sources, bool
         if (reply == NULL) {
             return false;
         }
-        if (is_error(reply) && (bringing->import->options->with_users ||
-                                !slice_begins(cli_text(reply, 0), "ERR unknown command"))) {
+        if (carry_is_refusal(reply) && (bringing->import->options->with_users ||
+                                        !slice_begins(cli_text(reply, 0), "ERR unknown command"))) {
             *out_is_all = false;
         }
         bool is_6_0 = slice_begins(source_field(&sources->all[i], "redis_version"), "6.0.");
@@ -140,51 +102,28 @@ static bool theirs_read(struct bringing *bringing, struct sources *sources, bool
     return true;
 }
 
-/* An error may quote a rule. */
-static void refusal_say(struct slice name, struct slice why)
-{
-    char shown[LOAD_SAMPLE_BYTES * 4];
-    load_show_key(name, shown);
-    why = memchr(why.data, '#', why.size) == NULL ? why : slice_from("a rule of it is refused");
-    printf("not taken: the user %s: %.*s\n", shown, (int)why.size, why.data);
-}
-
 /* It is taken, or will be. */
 static void user_note(struct bringing *bringing, struct slice line)
 {
-    names_add(&bringing->taken, name_of(line));
-    bringing->ours.is_open &= !slice_equal(name_of(line), slice_from("default"));
+    carry_names_add(&bringing->taken, carry_user_name(line));
+    bringing->ours.is_open &= !slice_equal(carry_user_name(line), slice_from("default"));
 }
 
 static bool user_write(struct bringing *bringing, struct slice line)
 {
-    struct slice *args = mem_alloc((line.size + 4) * sizeof(*args));
-    struct slice rest = line;
-    uint32_t count = 0;
-    (void)cli_word_next(&rest);
-    args[count++] = slice_from("ACL");
-    args[count++] = slice_from("SETUSER");
-    args[count++] = cli_word_next(&rest);
-    args[count++] = slice_from("reset");
-    while (rest.size > 0) {
-        args[count++] = cli_word_next(&rest);
-    }
-    const struct cli_reply *reply = load_ask(&bringing->import->load, 0, args, count);
-    mem_free(args);
-    if (reply != NULL && is_error(reply)) {
-        refusal_say(name_of(line), cli_text(reply, 0));
-        bringing->access->has_left = true;
-    } else if (reply != NULL) {
+    uint32_t refusals = bringing->carry.refusals;
+    bool is_good = carry_user_write(&bringing->carry, line);
+    if (is_good && bringing->carry.refusals == refusals) {
         user_note(bringing, line);
     }
-    return reply != NULL;
+    return is_good;
 }
 
 /* A `default` without a password is never taken: it would open the cluster to everybody. */
 static bool may_write(const struct bringing *bringing, struct slice line)
 {
     const struct import *import = bringing->import;
-    struct slice name = name_of(line);
+    struct slice name = carry_user_name(line);
     if (slice_equal(name, buffer_slice(&bringing->own)) || slice_begins(line, open_default)) {
         return false;
     }
@@ -198,12 +137,12 @@ static bool ours_read(struct bringing *bringing, bool *out_is_told)
     struct cli_load *load = &bringing->import->load;
     struct slice args[2] = { slice_from("ACL"), slice_from("LIST") };
     const struct cli_reply *reply = load_ask(load, 0, args, 2);
-    if (reply != NULL && !is_error(reply)) {
+    if (reply != NULL && !carry_is_refusal(reply)) {
         users_add(&bringing->ours, reply, "resetchannels");
         args[1] = slice_from("WHOAMI");
         reply = load_ask(load, 0, args, 2);
     }
-    *out_is_told = reply != NULL && !is_error(reply);
+    *out_is_told = reply != NULL && !carry_is_refusal(reply);
     if (*out_is_told) {
         buffer_append_slice(&bringing->own, cli_text(reply, 0));
     }
@@ -229,13 +168,13 @@ static bool users_bring(struct bringing *bringing, struct sources *sources)
             continue;
         }
         if (is_told && !may_write(bringing, line)) {
-            names_add(&bringing->kept, name_of(line));
+            carry_names_add(&bringing->kept, carry_user_name(line));
         } else if (is_told && is_asked && !bringing->is_last) {
             user_note(bringing, line);
         } else if (is_told && is_asked) {
             is_good = user_write(bringing, line);
         } else {
-            names_add(&bringing->left, name_of(line));
+            carry_names_add(&bringing->left, carry_user_name(line));
         }
     }
     access->has_left |= is_asked && (!is_all || bringing->left.count > 0);
@@ -317,7 +256,7 @@ static bool events_bring(struct access *access, struct import *import, bool is_l
     if (reply == NULL) {
         return false;
     }
-    bool is_taken = is_set && !is_error(reply);
+    bool is_taken = is_set && !carry_is_refusal(reply);
     struct slice why = is_asked ? cli_text(reply, 0) : slice_from("add --with-settings");
     printf("%s: %s \"%.*s\"%s%.*s\n", is_taken ? "taken" : "not taken", setting, (int)flags.size,
            flags.data, is_taken ? "" : ": ", is_taken ? 0 : (int)why.size, why.data);
@@ -325,22 +264,54 @@ static bool events_bring(struct access *access, struct import *import, bool is_l
     return true;
 }
 
+/* ── the other settings of a minidb ──────────────────────────────────────────────────────────── */
+
+static const struct cli_reply *source_asked(void *context, const struct slice *args, uint32_t count)
+{
+    return source_try_args(context, args, count);
+}
+
+static bool settings_bring(struct bringing *bringing, struct source *source)
+{
+    if (source_field(source, "minidb_version").size == 0) {
+        return true;
+    }
+    struct buffer theirs = { 0 };
+    struct slice ignored;
+    bool is_good =
+        carry_settings_read((struct carry_server){ source_asked, source }, &theirs, &ignored) &&
+        (bringing->is_last ? carry_settings(&bringing->carry, buffer_slice(&theirs))
+                           : carry_settings_preview(&bringing->carry, buffer_slice(&theirs)));
+    if (is_good && theirs.size == 0) {
+        printf("not taken: settings, which the source does not tell (CONFIG GET)\n");
+    }
+    buffer_free(&theirs);
+    return is_good;
+}
+
 bool access_bring(struct access *access, struct sources *sources, bool is_last)
 {
     struct import *import = sources->all[0].import;
     struct bringing bringing = { .access = access, .import = import, .is_last = is_last };
+    bringing.carry = (struct carry){ .target = carry_server_of(&import->load),
+                                     .purpose = CARRY_IMPORT,
+                                     .with_settings = import->options->with_settings };
     access->has_left = false;
     bool is_good = users_bring(&bringing, sources);
-    names_say(&bringing.taken, is_last ? "taken" : "to be taken after Ctrl-C", "");
-    names_say(&bringing.kept, "not replaced",
-              ", which the cluster has with other rules or passwords");
-    names_say(&bringing.left, "not taken",
-              import->options->with_users ? ": the cluster refuses ACL LIST or ACL WHOAMI"
-                                          : ": add --with-users");
+    carry_names_say(&bringing.carry, &bringing.taken,
+                    is_last ? "taken" : "to be taken after Ctrl-C", "");
+    carry_names_say(&bringing.carry, &bringing.kept, "not replaced",
+                    ", which the cluster has with other rules or passwords");
+    carry_names_say(&bringing.carry, &bringing.left, "not taken",
+                    import->options->with_users ? ": the cluster refuses ACL LIST or ACL WHOAMI"
+                                                : ": add --with-users");
     if (bringing.ours.is_open && !bringing.theirs.is_open) {
         printf("open: everybody can use the cluster without a password, unlike the source; to "
                "require one: minidb-cli ACL SETUSER default resetpass '>PASSWORD'\n");
     }
+    is_good = is_good && settings_bring(&bringing, &sources->all[0]);
+    access->has_left |= bringing.carry.refusals > 0;
+    carry_free(&bringing.carry);
     users_free(&bringing.theirs);
     users_free(&bringing.ours);
     buffer_free(&bringing.own);
@@ -349,7 +320,7 @@ bool access_bring(struct access *access, struct sources *sources, bool is_last)
 
 void access_give_up(struct access *access, struct import *import)
 {
-    printf("not taken: users and %s: %.*s\n", setting, (int)import->error.size, import->error.data);
+    printf("not taken: users and settings: %.*s\n", (int)import->error.size, import->error.data);
     import->error.size = 0;
     access->has_left = import->options->with_users || import->options->with_settings;
 }

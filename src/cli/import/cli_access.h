@@ -1,6 +1,6 @@
 /*
- * cli_access.h — what applications rely on in a running server beside its data: its users, and
- * notify-keyspace-events.
+ * cli_access.h — what applications rely on in a running server beside its data: its users,
+ * notify-keyspace-events, and the other settings of a minidb.
  *
  * They come along on request (--with-users, --with-settings), and are named otherwise.  No user
  * that the cluster had before is changed without --replace, and the one that imports never is.

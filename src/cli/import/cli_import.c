@@ -336,7 +336,7 @@ int import_end(struct import *import, bool is_good)
         }
         is_good = import_say_left(import);
         is_good = compared_print(import) && is_good;
-        if (!sidecars_restore(&import->sidecars, &import->load)) {
+        if (!sidecars_restore(&import->sidecars, &import->carry)) {
             (void)cli_fail(
                 &import->error,
                 "some users or settings were not restored; set those named above by hand");
@@ -348,6 +348,7 @@ int import_end(struct import *import, bool is_good)
     }
     buffer_free(&import->error);
     headroom_free(&import->headroom);
+    carry_free(&import->carry);
     sidecars_free(&import->sidecars);
     cli_catalog_free(&import->catalog);
     cli_resume_free(&import->resume);

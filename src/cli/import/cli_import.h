@@ -28,7 +28,9 @@ struct import {
     uint64_t keys;  /* given to the loader in this run */
     uint64_t total; /* keys that there are to be taken, about */
     struct cli_catalog catalog;
+    /* Only a restore has these two. */
     struct sidecars sidecars;
+    struct carry carry;
     struct cli_origin origin; /* set before import_begin */
     struct headroom headroom;
     /* Of the source, and left behind: */

@@ -159,7 +159,12 @@ static bool import_all(struct reading *reading)
 static bool restore_all(struct reading *reading)
 {
     struct import *import = &reading->import;
-    if (!headroom_begin(&import->headroom, &import->load) || !write_all(reading)) {
+    import->carry = (struct carry){ .target = carry_server_of(&import->load),
+                                    .purpose = CARRY_RESTORE,
+                                    .with_settings = import->options->with_settings,
+                                    .with_users = import->options->with_users };
+    if (!sidecars_preview(&import->sidecars, &import->carry) ||
+        !headroom_begin(&import->headroom, &import->load) || !write_all(reading)) {
         return false;
     }
     bool is_any_due = reading->soonest_ms != 0 && reading->soonest_ms <= cli_wall_ms();

@@ -491,7 +491,7 @@ static bool access_end(struct redis *redis)
            access_bring(&redis->access, &redis->sources, /* is_last= */ true);
 }
 
-static bool run(struct redis *redis, struct cli_move_options *options)
+static bool run(struct redis *redis, struct cli_move_options *options, struct cli_service *service)
 {
     struct import *import = &redis->import;
     import->load.is_live = true;
@@ -499,8 +499,9 @@ static bool run(struct redis *redis, struct cli_move_options *options)
         return false;
     }
     bool is_minidb = source_field(&redis->sources.all[0], "minidb_version").size > 0;
-    enum cli_standby_end end =
-        options->follows ? cli_standby_run(import, &redis->sources.all[0]) : CLI_STANDBY_UNFIT;
+    enum cli_standby_end end = options->follows
+                                   ? cli_standby_run(import, &redis->sources.all[0], service)
+                                   : CLI_STANDBY_UNFIT;
     options->skips_compare |= end == CLI_STANDBY_STOPPED;
     if (end == CLI_STANDBY_FAILED || end == CLI_STANDBY_STOPPED) {
         return end != CLI_STANDBY_FAILED;
@@ -531,13 +532,19 @@ int import_redis_run(struct cli *cli, const struct cli_move_options *options, co
 {
     struct redis redis = { 0 };
     struct cli_move_options own = *options;
-    import_init(&redis.import, cli, &own, "import", from);
-    bool is_good = run(&redis, &own);
+    struct cli_service service = { 0 };
+    if (options->state_dir != NULL && !cli_service_start(&service, &cli->conn, options, from)) {
+        return service.is_dismissed ? CLI_EXIT_DISMISSED : EXIT_FAILURE;
+    }
+    import_init(&redis.import, cli, &own, "import", service.dir != NULL ? service.from : from);
+    bool is_good = run(&redis, &own, &service);
     sources_free(&redis.sources);
     key_set_free(&redis.seen);
     key_set_free(&redis.imported);
     buffer_free(&redis.payload);
     access_free(&redis.access);
     int status = import_end(&redis.import, is_good);
-    return redis.access.has_left ? EXIT_FAILURE : status;
+    return service.is_dismissed    ? CLI_EXIT_DISMISSED
+           : redis.access.has_left ? EXIT_FAILURE
+                                   : status;
 }

@@ -347,18 +347,24 @@ bool source_check(struct source *source)
 
 /* ── all of them ─────────────────────────────────────────────────────────────────────────────── */
 
+void source_conn_init(struct cli_conn *conn, const struct cli_move_options *options,
+                      const struct client_node *node)
+{
+    cli_conn_init(conn);
+    cli_conn_target(conn, slice_from(node->host), node->port);
+    cli_conn_login(conn, options->source_user, options->source_password);
+    conn->password_file = options->source_password_file;
+    conn->wants_resp3 = false;
+    conn->link.tls = options->source_tls;
+}
+
 static bool source_open(struct source *source, struct import *import,
                         const struct client_node *node)
 {
     const struct slice args[2] = { slice_from("PEXPIRETIME"), slice_from("") };
     *source = (struct source){ .import = import };
-    cli_conn_init(&source->conn);
-    cli_conn_target(&source->conn, slice_from(node->host), node->port);
-    cli_conn_login(&source->conn, import->options->source_user, import->options->source_password);
-    source->conn.password_file = import->options->source_password_file;
+    source_conn_init(&source->conn, import->options, node);
     cli_conn_name(&source->conn, source->name, sizeof(source->name));
-    source->conn.wants_resp3 = false;
-    source->conn.link.tls = import->options->source_tls;
     const struct cli_reply *reply = source_check(source) ? source_try_args(source, args, 2) : NULL;
     source->says_when =
         reply != NULL && (!is_error(reply) || slice_begins(cli_text(reply, 0), "MOVED "));

@@ -30,6 +30,9 @@ struct sources {
     uint32_t count;
 };
 
+/* Prepares a connection to a node of the source, with its login and TLS. */
+void source_conn_init(struct cli_conn *conn, const struct cli_move_options *options,
+                      const struct client_node *node);
 /* Those that import->from stands for.  They are to be freed in any case. */
 MUST_USE bool sources_open(struct sources *sources, struct import *import);
 void sources_free(struct sources *sources);

@@ -202,6 +202,14 @@ static void watch_moves(struct cli *cli)
 
 void cli_watch(struct cli *cli, const struct slice *args, uint32_t count)
 {
+    if (count >= 2 && slice_equal_nocase(args[0], "standby") &&
+        slice_equal_nocase(args[1], "promote") && !cli_reply_is_error(cli)) {
+        (void)fputs("minidb-cli: the source's settings, such as redeliver, and its users are here "
+                    "only if the applier had --with-settings and --with-users; groups, "
+                    "replication-factor, together and the nodes' options never are. The applier's "
+                    "last lines name what differs.\n",
+                    stderr);
+    }
     if (!cli->is_terminal || cli->style != CLI_STYLE_TTY || cli_reply_is_error(cli)) {
         return;
     }

@@ -81,6 +81,21 @@ static bool says_promoted(const struct cli_reply *reply)
            slice_begins(cli_text(reply, 0), standby_is_none);
 }
 
+static bool promoted_fail(struct cli_apply *apply)
+{
+    apply->is_promoted = true;
+    return cli_fail(apply->target.error,
+                    "the standby was promoted, and takes no more changes; disable this applier");
+}
+
+bool cli_apply_check(struct cli_apply *apply)
+{
+    const struct cli_reply *reply = cli_peer_ask(&apply->target, "STANDBY STATUS");
+    return cli_peer_check(&apply->target, reply) &&
+           (standby_state_find(cli_field(reply, 0, "state")) != STANDBY_NONE ||
+            promoted_fail(apply));
+}
+
 bool cli_apply_promote(struct cli_apply *apply, bool is_forced)
 {
     if (!cli_apply_wait(apply)) {
@@ -197,10 +212,9 @@ bool cli_apply_wait(struct cli_apply *apply)
     apply->is_under_way = false;
     const struct cli_reply *reply = cli_peer_reply(&apply->target);
     if (says_promoted(reply)) {
-        return cli_fail(
-            apply->target.error,
-            "the standby was promoted, and takes no more changes; disable this applier");
+        return promoted_fail(apply);
     }
+    apply->is_replaced = reply != NULL && slice_begins(cli_text(reply, 0), "ERR another applier");
     return cli_peer_check(&apply->target, reply);
 }
 

@@ -25,6 +25,8 @@ struct cli_apply {
     uint32_t calls_words, pairs_words;
     uint32_t database; /* at the end of the batch */
     bool is_under_way;
+    /* The applier has failed because the standby is promoted, or has another applier. */
+    bool is_promoted, is_replaced;
     uint64_t single_until;   /* up to this stamp each commit is a batch */
     uint64_t raised_to;      /* the standby needs to hear of no lower version of the source */
     uint64_t raise_after_ms; /* since it has refused that; 0: it has not */
@@ -35,7 +37,10 @@ void cli_apply_deinit(struct cli_apply *apply);
 
 /* Reads apply->record from the target. */
 MUST_USE bool cli_apply_status(struct cli_apply *apply);
-/* After that: makes the target a standby unless it is one, and fences out its earlier applier. */
+/* Fails if the standby is promoted.  No batch is under way, which would have told. */
+MUST_USE bool cli_apply_check(struct cli_apply *apply);
+/* After cli_apply_status: makes the target a standby unless it is one, and fences out its
+ * earlier applier. */
 MUST_USE bool cli_apply_claim(struct cli_apply *apply, bool is_move);
 MUST_USE bool cli_apply_promote(struct cli_apply *apply, bool is_forced);
 /* Keeps the standby's versions above this one of the source. */

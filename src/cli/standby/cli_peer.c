@@ -112,8 +112,14 @@ const struct cli_reply *cli_peer_ask(struct cli_peer *peer, const char *format, 
     for (struct slice rest = slice_from(text); rest.size > 0 && count < WORDS_MAX;) {
         words[count++] = cli_word_next(&rest);
     }
+    return cli_peer_ask_args(peer, words, count);
+}
+
+const struct cli_reply *cli_peer_ask_args(struct cli_peer *peer, const struct slice *args,
+                                          uint32_t count)
+{
     peer->request.size = 0;
-    cli_request(&peer->request, words, count);
+    cli_request(&peer->request, args, count);
     cli_peer_send(peer);
     return cli_peer_reply(peer);
 }

@@ -21,7 +21,10 @@ void cli_peer_deinit(struct cli_peer *peer);
 void cli_peer_send(struct cli_peer *peer);
 /* The reply to that request, which may be a final error.  NULL: peer->error. */
 const struct cli_reply *cli_peer_reply(struct cli_peer *peer);
-/* Both, for a short command whose words have spaces between them. */
+/* Sends a command, and returns its reply likewise. */
+const struct cli_reply *cli_peer_ask_args(struct cli_peer *peer, const struct slice *args,
+                                          uint32_t count);
+/* The same for a short command whose words have spaces between them. */
 const struct cli_reply *cli_peer_ask(struct cli_peer *peer, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 /* False: the reply is NULL or an error, and peer->error says so. */

@@ -8,17 +8,25 @@
 #include "cli/cli_trouble.h"
 #include "cli/import/cli_redis.h"
 #include "cli/standby/cli_base.h"
+#include "cli/standby/cli_mirror.h"
 
 #include <inttypes.h>
 #include <signal.h>
 
-enum { WAIT_MS = 100, BATCH_MS = 500 };
+enum { WAIT_MS = 100, BATCH_MS = 500, CHECK_MS = 2000 };
 
 struct follower {
     struct import *import;
     struct cli_peer source;
     struct cli_apply apply;
     struct cli_origin_watch watch;
+    struct cli_service *service;
+    /* A move has no use for the mirror: it brings settings and users at its end. */
+    struct cli_mirror mirror;
+    /* A heartbeat has come since the mirror's last beat. */
+    bool is_beat_due;
+    /* The standby has last shown at this time that it is not promoted. */
+    uint64_t checked_ms;
     struct minidb_feed *feed; /* owned */
     bool is_too_old;          /* the source does not have the changes after the position */
     uint32_t source_seen;
@@ -106,6 +114,34 @@ static bool versions_raise(struct follower *follower, struct cli_origin origin)
     return !origin.is_known || cli_apply_raise(&follower->apply, origin.version);
 }
 
+static void contacts_save(struct follower *follower)
+{
+    cli_contacts_save(&follower->service->source, &follower->source.nodes);
+    cli_contacts_save(&follower->service->target, &follower->apply.target.nodes);
+}
+
+/* Without a source there are no batches, whose refusal would tell of a promotion. */
+static bool promotion_check(struct follower *follower, bool has_sent)
+{
+    if (!has_sent && client_now_ms() - follower->checked_ms < CHECK_MS) {
+        return true;
+    }
+    follower->checked_ms = client_now_ms();
+    return has_sent || cli_apply_check(&follower->apply);
+}
+
+/* The feed has been read to its end.  If it is still sound, its node belongs to the source, and
+ * not to a cluster that has come back empty and would delete the standby's users. */
+static bool mirror_step(struct follower *follower)
+{
+    if (!follower->is_beat_due || follower->apply.record.is_move ||
+        minidb_feed_error(follower->feed) != NULL) {
+        return true;
+    }
+    follower->is_beat_due = false;
+    return cli_mirror_beat(&follower->mirror, client_feed_node(follower->feed));
+}
+
 /* Applies what has arrived.  More arrives while the standby commits, so batches grow with the load.
  */
 static bool step(struct follower *follower)
@@ -115,6 +151,7 @@ static bool step(struct follower *follower)
     bool is_current = false;
     const struct minidb_commit *commit = commit_next(follower, follower->feed, WAIT_MS);
     bool has_news = commit != NULL;
+    bool is_drained = false;
     while (commit != NULL) {
         uint64_t now_ms = client_now_ms();
         follower->changes += commit->count;
@@ -124,6 +161,7 @@ static bool step(struct follower *follower)
             return false;
         }
         commit = now_ms < end_ms ? commit_next(follower, follower->feed, 0) : NULL;
+        is_drained = commit == NULL && now_ms < end_ms;
     }
     silence_report(follower);
     cli_origin_watch_step(&follower->watch, &follower->source.nodes);
@@ -136,6 +174,8 @@ static bool step(struct follower *follower)
         cli_nodes_renew_with(&follower->source.nodes, follower->feed);
         (void)cli_nodes_renew(&apply->target.nodes, apply->target.conn.host,
                               apply->target.conn.port);
+        contacts_save(follower);
+        follower->is_beat_due = true;
     }
     if (is_current && !follower->has_caught_up) {
         follower->has_caught_up = true;
@@ -144,7 +184,8 @@ static bool step(struct follower *follower)
                                      : "the cluster is a standby until STANDBY PROMOTE");
         (void)fflush(stdout);
     }
-    return follower->import->error.size == 0;
+    return follower->import->error.size == 0 && promotion_check(follower, has_news) &&
+           (!is_drained || mirror_step(follower));
 }
 
 /* ── the beginning ───────────────────────────────────────────────────────────────────────────── */
@@ -196,7 +237,9 @@ static bool is_possible(struct follower *follower)
         return cli_fail(&import->error, "a standby takes all databases and functions");
     }
     struct position now = { 0 };
-    return (follower->apply.record.state != STANDBY_NONE || target_is_empty(follower)) &&
+    return (follower->apply.record.state != STANDBY_NONE ||
+            (cli_service_may_begin(follower->service, &import->error) &&
+             target_is_empty(follower))) &&
            source_is_admitted(follower, &now);
 }
 
@@ -239,7 +282,8 @@ static bool claim(struct follower *follower)
         (void)cli_peer_ask(&apply->target, "STANDBY PROMOTE FORCE");
         return false;
     }
-    return reply != NULL;
+    return reply != NULL && cli_service_note_standby(follower->service, &follower->import->error) &&
+           (apply->record.is_move || cli_mirror_begin(&follower->mirror, &follower->source));
 }
 
 /* ── following, and its end ──────────────────────────────────────────────────────────────────── */
@@ -250,6 +294,7 @@ static bool follow(struct follower *follower, bool needs_base)
     struct cli_apply *apply = &follower->apply;
     char text[MINIDB_POSITION_SIZE] = "";
     follower->has_caught_up = false;
+    sidecar_watch_reset(&follower->mirror.watch);
     if (needs_base &&
         !(feed_start(follower, NULL, NULL) &&
           versions_raise(follower, cli_origin_ask(&follower->source.nodes, /* is_local= */ false,
@@ -259,6 +304,7 @@ static bool follow(struct follower *follower, bool needs_base)
     }
     bool is_good = feed_start(follower, &apply->record.position, NULL);
     if (is_good) {
+        contacts_save(follower);
         printf("goes on from %s\n", position_write(apply->record.position, text).data);
     }
     while (is_good && !follow_is_interrupted()) {
@@ -313,7 +359,15 @@ static enum cli_standby_end run(struct follower *follower)
                       : cli_fail(error, "interrupted; the cluster stays a standby until the same "
                                         "command ends with Ctrl-C, or until STANDBY PROMOTE");
     }
+    if (follower->apply.is_promoted && record->is_move) {
+        printf("not taken: users and settings, which a move brings only after Ctrl-C\n");
+    } else if (follower->apply.is_promoted) {
+        cli_mirror_report(&follower->mirror);
+    }
     if (!is_good) {
+        follower->service->is_dismissed =
+            follower->service->dir != NULL &&
+            (follower->apply.is_promoted || follower->apply.is_replaced);
         return CLI_STANDBY_FAILED;
     }
     printf("followed: %" PRIu64 " changes%s\n", follower->changes,
@@ -321,7 +375,8 @@ static enum cli_standby_end run(struct follower *follower)
     return record->is_move ? CLI_STANDBY_MOVED : CLI_STANDBY_STOPPED;
 }
 
-enum cli_standby_end cli_standby_run(struct import *import, struct source *source)
+enum cli_standby_end cli_standby_run(struct import *import, struct source *source,
+                                     struct cli_service *service)
 {
     if (source_field(source, "minidb_version").size == 0) {
         if (!import->options->is_standby) {
@@ -330,11 +385,15 @@ enum cli_standby_end cli_standby_run(struct import *import, struct source *sourc
         (void)source_fail(source, slice_from("the source of a standby has to be minidb"));
         return CLI_STANDBY_FAILED;
     }
-    struct follower follower = { .import = import };
+    struct follower follower = { .import = import, .service = service };
     cli_peer_init(&follower.source, &source->conn, &import->error);
     cli_apply_init(&follower.apply, &import->cli->conn, &import->error);
     cli_origin_watch_init(&follower.watch, &follower.source.nodes);
+    cli_contacts_recall(&service->source, &follower.source.nodes);
+    cli_contacts_recall(&service->target, &follower.apply.target.nodes);
+    cli_mirror_init(&follower.mirror, &source->conn, &follower.apply.target, import->options);
     enum cli_standby_end end = run(&follower);
+    cli_mirror_deinit(&follower.mirror);
     cli_origin_watch_deinit(&follower.watch);
     minidb_feed_close(follower.feed);
     cli_apply_deinit(&follower.apply);

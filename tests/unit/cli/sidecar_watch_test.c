@@ -76,6 +76,16 @@ TEST(what_was_refused_is_asked_again_slowly)
     scene_end(&scene);
 }
 
+TEST(what_is_not_needed_is_refused_only_once)
+{
+    struct scene scene;
+    scene_begin(&scene);
+    sidecar_watch_need(&scene.watch, /* needs_users= */ false, /* needs_settings= */ true);
+    beats(&scene, 100, "-NOPERM no\r\n");
+    CHECK(scene.users_asked == 1);
+    scene_end(&scene);
+}
+
 TEST(silence_is_told)
 {
     struct scene scene;

@@ -1,0 +1,178 @@
+/*
+ * settings.c — see carry.h: the settings.
+ */
+#include "base/mutant.h"
+#include "cli/carry/carry.h"
+#include "cli/import/cli_words.h"
+#include "cli/shell/cli_line.h"
+
+struct setting {
+    struct slice name, value;
+    /* The target's value is empty if it has no such setting, or does not tell. */
+    struct slice ours;
+    /* The source is older than 0.7.  Its backup may then lack a standalone node's `redeliver`. */
+    bool is_of_old_source;
+};
+
+/* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
+
+static bool value_find(struct slice text, struct slice name, struct slice *out)
+{
+    for (struct slice line; cli_line_next(&text, &line);) {
+        if (slice_equal(cli_word_next(&line), name)) {
+            *out = line;
+            return true;
+        }
+    }
+    return false;
+}
+
+void carry_settings_add(struct buffer *text, const struct cli_reply *reply)
+{
+    for (uint32_t i = 1; i + 1 < reply->count; i += 2) {
+        struct slice value = cli_text(reply, i + 1);
+        if (value_find(buffer_slice(text), cli_text(reply, i), &value)) {
+            continue;
+        }
+        buffer_append_slice(text, cli_text(reply, i));
+        buffer_append_byte(text, ' ');
+        /* Only a glob pattern can hold a line feed, and there `?` matches one too. */
+        for (size_t at = 0; at < value.size; at++) {
+            buffer_append(text, value.data[at] == '\n' ? "?" : value.data + at, 1);
+        }
+        buffer_append_byte(text, '\n');
+    }
+}
+
+bool carry_settings_read(struct carry_server server, struct buffer *text, struct slice *out_why)
+{
+    const struct cli_reply *reply = carry_ask(server, "CONFIG GET " CARRY_OPTIONS);
+    if (reply != NULL && !carry_is_refusal(reply)) {
+        carry_settings_add(text, reply);
+        reply = carry_ask(server, "CONFIG GET CLUSTER *");
+    }
+    if (reply == NULL) {
+        return false;
+    }
+    carry_settings_add(text, reply);
+    *out_why = cli_text(reply, 0);
+    /* An older server answers ERR, because it does not know the settings of a cluster. */
+    if (carry_is_refusal(reply) && !slice_begins(*out_why, "ERR ")) {
+        text->size = 0;
+    }
+    return true;
+}
+
+/* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
+
+static bool is_named(const struct setting *setting, const char *names)
+{
+    return cli_word_is_one_of(setting->name, names);
+}
+
+static void setting_say(struct carry *carry, const char *verdict, const struct setting *setting,
+                        struct slice why)
+{
+    carry_say(carry, "%s: the setting %.*s \"%.*s\"%s%.*s", verdict, (int)setting->name.size,
+              setting->name.data, (int)setting->value.size, setting->value.data,
+              why.size > 0 ? ": " : "", (int)why.size, why.data);
+}
+
+static const struct cli_reply *set_send(struct carry *carry, const struct setting *setting,
+                                        bool is_option)
+{
+    struct slice args[5] = { slice_from("CONFIG"), slice_from("SET"), slice_from("CLUSTER") };
+    uint32_t count = is_option ? 2 : 3;
+    args[count++] = setting->name;
+    args[count++] = setting->value;
+    return carry->target.ask(carry->target.context, args, count);
+}
+
+static bool setting_write(struct carry *carry, const struct setting *setting)
+{
+    bool is_events = is_named(setting, "notify-keyspace-events");
+    const struct cli_reply *reply = set_send(carry, setting, /* is_option= */ is_events);
+    bool is_standalone =
+        carry_is_refusal(reply) && slice_begins(cli_text(reply, 0), "ERR this node is standalone");
+    if (is_standalone && is_named(setting, "redeliver")) {
+        if (setting->value.size == 0 && setting->is_of_old_source) {
+            return true;
+        }
+        reply = set_send(carry, setting, /* is_option= */ true);
+    }
+    if (carry_is_refusal(reply)) {
+        setting_say(carry, "not taken", setting, cli_text(reply, 0));
+        carry->refusals++;
+        return true;
+    }
+    if (reply != NULL && is_events) {
+        reply = carry_ask(carry->target, "NODES");
+        is_standalone = reply != NULL && reply->nodes[0].count == 1;
+    }
+    if (reply != NULL) {
+        setting_say(carry, "taken", setting,
+                    slice_from(is_standalone ? "a standalone node forgets it at a restart, so put "
+                                               "it into its configuration (CONFIG REWRITE)"
+                                             : ""));
+    }
+    return reply != NULL;
+}
+
+/* Says why a setting that differs is not written, or returns NULL. */
+static const char *obstacle_of(const struct carry *carry, const struct setting *setting)
+{
+    if (is_named(setting, "together")) {
+        return "only a cluster that is founded with this --together has it";
+    }
+    if (carry->purpose != CARRY_RESTORE && is_named(setting, "groups replication-factor") &&
+        !MUTANT(MUT_CARRY_TAKES_LAYOUT)) {
+        return "the cluster keeps its own";
+    }
+    if (carry->is_over) {
+        return is_named(setting, "notify-keyspace-events") ? "set it with CONFIG SET"
+                                                           : "set it with CONFIG SET CLUSTER";
+    }
+    if (carry->purpose == CARRY_IMPORT && is_named(setting, "redeliver independent") &&
+        setting->ours.size > 0) {
+        return "the cluster keeps its own patterns; add these with CONFIG SET CLUSTER";
+    }
+    return carry->with_settings ? NULL : "add --with-settings";
+}
+
+/* An import unites the flags of events (cli/import/cli_access.h). */
+static bool pass(struct carry *carry, struct slice theirs, bool writes)
+{
+    struct buffer ours = { 0 };
+    struct slice ignored;
+    bool is_old = !value_find(theirs, slice_from("together"), &ignored);
+    bool is_good = theirs.size == 0 || carry_settings_read(carry->target, &ours, &ignored);
+    for (struct slice line; is_good && cli_line_next(&theirs, &line);) {
+        struct setting setting = { cli_word_next(&line), .is_of_old_source = is_old };
+        setting.value = line;
+        setting.ours = slice_from("");
+        (void)value_find(buffer_slice(&ours), setting.name, &setting.ours);
+        if ((ours.size > 0 && slice_equal(setting.value, setting.ours)) ||
+            (carry->purpose == CARRY_IMPORT &&
+             (setting.value.size == 0 || is_named(&setting, "notify-keyspace-events")))) {
+            continue;
+        }
+        const char *obstacle = obstacle_of(carry, &setting);
+        if (obstacle == NULL && writes) {
+            is_good = setting_write(carry, &setting);
+        } else if (obstacle != NULL && setting.value.size > 0) {
+            setting_say(carry, "not taken", &setting, slice_from(obstacle));
+        }
+    }
+    buffer_free(&ours);
+    return is_good;
+}
+
+bool carry_settings(struct carry *carry, struct slice theirs)
+{
+    return pass(carry, theirs, /* writes= */ true);
+}
+
+bool carry_settings_preview(struct carry *carry, struct slice theirs)
+{
+    return pass(carry, theirs, /* writes= */ false);
+}

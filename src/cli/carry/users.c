@@ -1,0 +1,240 @@
+/*
+ * users.c — see carry.h: the users.
+ */
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "cli/carry/carry.h"
+#include "cli/load/cli_load.h"
+
+enum { NAMES_MAX = 10 };
+
+static const char open_default[] = "user default on nopass";
+
+struct pass {
+    struct carry *carry;
+    /* The target's lines, which are empty if it does not tell. */
+    struct buffer ours;
+    struct key_set our_lines, their_names, earlier_names;
+    /* The name of the user that is logged in.  While it is empty, nothing is written. */
+    struct buffer own;
+    /* The target's `default` needs no password. */
+    bool is_open;
+    uint64_t until_ms;
+    struct carry_names taken, deleted, left, surplus;
+};
+
+/* ── lines ───────────────────────────────────────────────────────────────────────────────────── */
+
+void carry_users_add(struct buffer *text, const struct cli_reply *reply)
+{
+    for (uint32_t i = 1; i < reply->count; i++) {
+        buffer_append_slice(text, cli_text(reply, i));
+        buffer_append_byte(text, '\n');
+    }
+}
+
+bool carry_users_read(struct carry_server server, struct buffer *text, struct slice *out_why)
+{
+    const struct cli_reply *reply = carry_ask(server, "ACL LIST");
+    if (reply != NULL) {
+        carry_users_add(text, reply);
+        *out_why = cli_text(reply, 0);
+    }
+    return reply != NULL;
+}
+
+struct slice carry_user_name(struct slice line)
+{
+    (void)cli_word_next(&line);
+    return cli_word_next(&line);
+}
+
+static void names_collect(struct key_set *set, struct slice text)
+{
+    for (struct slice line; cli_line_next(&text, &line);) {
+        (void)key_set_add(set, 0, carry_user_name(line));
+    }
+}
+
+/* ── reports ─────────────────────────────────────────────────────────────────────────────────── */
+
+void carry_names_add(struct carry_names *names, struct slice name)
+{
+    char shown[LOAD_SAMPLE_BYTES * 4];
+    if (++names->count <= NAMES_MAX + 1) {
+        load_show_key(name, shown);
+        buffer_printf(&names->text, "%s%s", names->count > 1 ? ", " : "",
+                      names->count <= NAMES_MAX ? shown : "...");
+    }
+}
+
+void carry_names_say(struct carry *carry, struct carry_names *names, const char *verdict,
+                     const char *why)
+{
+    if (names->count > 0) {
+        carry_say(carry, "%s: %u users (%.*s)%s", verdict, names->count, (int)names->text.size,
+                  names->text.data, why);
+    }
+    buffer_free(&names->text);
+}
+
+/* An error may quote a rule with the hash of a password. */
+static void user_say(struct carry *carry, const char *verdict, struct slice name, struct slice why)
+{
+    char shown[LOAD_SAMPLE_BYTES * 4];
+    load_show_key(name, shown);
+    why = memchr(why.data, '#', why.size) == NULL ? why : slice_from("a rule of it is refused");
+    carry_say(carry, "%s: the user %s: %.*s", verdict, shown, (int)why.size, why.data);
+}
+
+/* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
+
+static bool change_send(struct carry *carry, const struct slice *args, uint32_t count,
+                        const char *verdict)
+{
+    const struct cli_reply *reply = carry->target.ask(carry->target.context, args, count);
+    if (carry_is_refusal(reply)) {
+        user_say(carry, verdict, args[2], cli_text(reply, 0));
+        carry->refusals++;
+    }
+    return reply != NULL;
+}
+
+bool carry_user_write(struct carry *carry, struct slice line)
+{
+    struct slice *args = mem_alloc((line.size + 4) * sizeof(*args));
+    uint32_t count = 0;
+    (void)cli_word_next(&line);
+    args[count++] = slice_from("ACL");
+    args[count++] = slice_from("SETUSER");
+    args[count++] = cli_word_next(&line);
+    args[count++] = slice_from("reset");
+    while (line.size > 0) {
+        args[count++] = cli_word_next(&line);
+    }
+    bool is_good = change_send(carry, args, count, "not taken");
+    mem_free(args);
+    return is_good;
+}
+
+/* Every pass makes at least one change, so that the work comes to an end. */
+static bool has_time(struct pass *pass)
+{
+    pass->carry->has_more =
+        pass->taken.count + pass->deleted.count > 0 && client_now_ms() >= pass->until_ms;
+    return !pass->carry->has_more;
+}
+
+static bool is_own(const struct pass *pass, struct slice name)
+{
+    return slice_equal(name, buffer_slice(&pass->own)) && !MUTANT(MUT_CARRY_CHANGES_OWN_USER);
+}
+
+/* Handles a line of the source that the target lacks. */
+static bool user_bring(struct pass *pass, struct slice line)
+{
+    struct carry *carry = pass->carry;
+    struct slice name = carry_user_name(line);
+    uint32_t refusals = carry->refusals;
+    if (slice_begins(line, open_default) && !pass->is_open && !MUTANT(MUT_CARRY_OPENS_DEFAULT)) {
+        if (pass->ours.size > 0) {
+            user_say(carry, "not taken", name, slice_from("it has no password in the source"));
+        }
+    } else if (pass->own.size == 0) {
+        carry_names_add(&pass->left, name);
+    } else if (is_own(pass, name)) {
+        user_say(carry, "not taken", name, slice_from("the applier logs in as this user"));
+    } else if (!key_set_has(&carry->written, 0, line) && has_time(pass)) {
+        if (!carry_user_write(carry, line)) {
+            return false;
+        }
+        if (carry->refusals == refusals) {
+            (void)key_set_add(&carry->written, 0, line);
+            carry_names_add(&pass->taken, name);
+        }
+    }
+    return true;
+}
+
+/* Handles a user that only the target has. */
+static bool user_drop(struct pass *pass, struct slice name)
+{
+    const struct slice args[] = { slice_from("ACL"), slice_from("DELUSER"), name };
+    uint32_t refusals = pass->carry->refusals;
+    if (pass->own.size == 0 ||
+        (!key_set_has(&pass->earlier_names, 0, name) && !MUTANT(MUT_CARRY_DELETES_LOCAL_USERS))) {
+        carry_names_add(&pass->surplus, name);
+    } else if (has_time(pass)) {
+        if (!change_send(pass->carry, args, ARRAY_COUNT(args), "not deleted")) {
+            return false;
+        }
+        if (pass->carry->refusals == refusals) {
+            carry_names_add(&pass->deleted, name);
+        }
+    }
+    return true;
+}
+
+static bool ours_read(struct pass *pass)
+{
+    struct carry *carry = pass->carry;
+    struct slice ignored;
+    if (!carry_users_read(carry->target, &pass->ours, &ignored)) {
+        return false;
+    }
+    for (struct slice rest = buffer_slice(&pass->ours), line; cli_line_next(&rest, &line);) {
+        (void)key_set_add(&pass->our_lines, 0, line);
+        pass->is_open |= slice_begins(line, open_default);
+    }
+    if (!carry->with_users || carry->is_over) {
+        return true;
+    }
+    const struct cli_reply *reply = carry_ask(carry->target, "ACL WHOAMI");
+    if (reply != NULL && !carry_is_refusal(reply) && pass->ours.size > 0) {
+        buffer_append_slice(&pass->own, cli_text(reply, 0));
+    } else {
+        carry->refusals++;
+    }
+    return reply != NULL;
+}
+
+static void pass_end(struct pass *pass)
+{
+    struct carry *carry = pass->carry;
+    carry_names_say(carry, &pass->taken, "taken", "");
+    carry_names_say(carry, &pass->deleted, "deleted", ", as in the source");
+    carry_names_say(carry, &pass->surplus, "kept", ", which the source does not have");
+    carry_names_say(carry, &pass->left, "not taken",
+                    carry->is_over      ? ": set them with ACL SETUSER"
+                    : carry->with_users ? ": the cluster refuses ACL LIST or ACL WHOAMI"
+                                        : ": add --with-users");
+    key_set_free(&pass->our_lines);
+    key_set_free(&pass->their_names);
+    key_set_free(&pass->earlier_names);
+    buffer_free(&pass->ours);
+    buffer_free(&pass->own);
+}
+
+bool carry_users(struct carry *carry, struct slice theirs, struct slice earlier, uint64_t until_ms)
+{
+    struct pass pass = { .carry = carry, .until_ms = until_ms };
+    carry->has_more = false;
+    /* Every server has a user, so the source has not told them. */
+    if (theirs.size == 0 && !MUTANT(MUT_CARRY_SILENCE_DELETES_USERS)) {
+        return true;
+    }
+    names_collect(&pass.their_names, theirs);
+    names_collect(&pass.earlier_names, earlier);
+    bool is_good = ours_read(&pass);
+    for (struct slice rest = buffer_slice(&pass.ours), line;
+         is_good && carry->with_users && cli_line_next(&rest, &line);) {
+        struct slice name = carry_user_name(line);
+        is_good = key_set_has(&pass.their_names, 0, name) || is_own(&pass, name) ||
+                  user_drop(&pass, name);
+    }
+    for (struct slice line; is_good && cli_line_next(&theirs, &line);) {
+        is_good = key_set_has(&pass.our_lines, 0, line) || user_bring(&pass, line);
+    }
+    pass_end(&pass);
+    return is_good;
+}

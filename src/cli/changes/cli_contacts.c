@@ -1,0 +1,99 @@
+/*
+ * cli_contacts.c — see cli_contacts.h.
+ */
+#include "cli/changes/cli_contacts.h"
+
+#include "cli/archive/sidecar.h"
+
+#include <errno.h>
+#include <stdio.h>
+
+static struct client_nodes others_read(const struct cli_contacts *contacts)
+{
+    struct client_nodes others = { 0 };
+    struct buffer text = { 0 };
+    sidecar_recall(contacts->dir, contacts->file, &text);
+    struct slice rest = buffer_slice(&text);
+    struct slice line;
+    bool goes_on = cli_line_next(&rest, &line) && slice_equal(line, slice_from(contacts->named));
+    while (goes_on && cli_line_next(&rest, &line)) {
+        goes_on = client_nodes_give(&others, line);
+    }
+    buffer_free(&text);
+    return others;
+}
+
+/* Each start begins with another node, so a stranger at one address does not foil them all. */
+static bool other_open(const struct cli_contacts *contacts, struct cli_conn *conn)
+{
+    struct client_nodes others = others_read(contacts);
+    uint64_t first = client_now_ms();
+    bool is_open = false;
+    for (uint32_t i = 0; i < others.count && !is_open; i++) {
+        const struct client_node *node = &others.list[(first + i) % others.count];
+        cli_conn_target(conn, slice_from(node->host), node->port);
+        is_open = cli_conn_open(conn) == 0;
+    }
+    client_nodes_free(&others);
+    return is_open;
+}
+
+bool cli_contacts_open(struct cli_contacts *contacts, struct cli_conn *conn, struct buffer *error)
+{
+    char why[sizeof(conn->error)];
+    char name[sizeof(contacts->named)];
+    cli_conn_name(conn, contacts->named, sizeof(contacts->named));
+    conn->greeting_ms = conn->connect_ms; /* A frozen node is passed over. */
+    int result = cli_conn_open(conn);
+    if (result == 0) {
+        return true;
+    }
+    memcpy(why, conn->error, sizeof(why));
+    if (result == -EACCES || !other_open(contacts, conn)) {
+        return cli_fail(error, "%s", why);
+    }
+    cli_conn_name(conn, name, sizeof(name));
+    (void)fprintf(stderr, "minidb-cli: %s; it goes on with the member %s\n", why, name);
+    return true;
+}
+
+void cli_contacts_recall(const struct cli_contacts *contacts, struct cli_nodes *nodes)
+{
+    char name[sizeof(contacts->named)];
+    cli_conn_name(nodes->like, name, sizeof(name));
+    if (contacts->dir == NULL || strcmp(name, contacts->named) == 0 ||
+        !client_nodes_give(&nodes->known, slice_from(contacts->named))) {
+        return;
+    }
+    struct client_nodes others = others_read(contacts);
+    for (uint32_t i = 0; i < others.count; i++) {
+        client_node_name(others.list[i].host, others.list[i].port, name, sizeof(name));
+        client_nodes_learn(&nodes->known, slice_from(name));
+    }
+    client_nodes_free(&others);
+}
+
+void cli_contacts_save(struct cli_contacts *contacts, const struct cli_nodes *nodes)
+{
+    if (contacts->dir == NULL || nodes->known.count < 2) {
+        return;
+    }
+    struct buffer text = { 0 };
+    struct buffer why = { 0 };
+    buffer_printf(&text, "%s\n", contacts->named);
+    for (uint32_t i = 0; i < nodes->known.count; i++) {
+        char name[sizeof(contacts->named)];
+        client_node_name(nodes->known.list[i].host, nodes->known.list[i].port, name, sizeof(name));
+        if (strcmp(name, contacts->named) != 0) {
+            buffer_printf(&text, "%s\n", name);
+        }
+    }
+    bool is_saved = sidecar_keep(contacts->dir, contacts->file, buffer_slice(&text), &why);
+    if (!is_saved && !contacts->is_failing) {
+        (void)fprintf(stderr, "minidb-cli: the next start may need %s: %.*s\n", contacts->named,
+                      (int)why.size, why.data);
+    }
+    contacts->is_failing = !is_saved;
+    buffer_free(&text);
+    buffer_free(&why);
+}

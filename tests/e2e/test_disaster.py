@@ -1,0 +1,221 @@
+#!/usr/bin/python3
+"""Settings and users survive a restore or a promotion, or are named.  The backup and the applier
+start again without an operator."""
+import re
+import signal
+import tempfile
+from pathlib import Path
+
+import cluster
+import harness
+from test_archive import SMALL, Follower, Tool, spans
+from test_moving import run
+from test_standby import ask, catch_up, transfers
+
+UNIT = Path(harness.ROOT, "dist/minidb-standby.service.in").read_text("utf-8")
+DISMISSED = int(re.findall(r"RestartPreventExitStatus=(\d+)", UNIT)[0])
+BOTH = "--with-settings", "--with-users"
+
+
+def setting(port, *words):
+    return ask(port, "CONFIG", "GET", *words)[1].decode()
+
+
+def await_setting(port, value, *words):
+    harness.await_true(f"{words} is {value}", lambda: setting(port, *words) == value, pause_s=0.1)
+
+
+def await_users(port, names):
+    harness.await_true(names, lambda: sorted(ask(port, "ACL", "USERS")) == names.encode().split(),
+                       pause_s=0.1)
+
+
+def rights(side):
+    """All that the manual gives the applier's user on that side."""
+    page = Path(harness.ROOT, "docs/operations/STANDBY.md").read_text("utf-8")
+    row, = re.findall(rf"(?m)^\| {side} \|.*", page)
+    return " ".join(re.findall(r"`([%~+].*?)`", row)).replace("\\", "").split()
+
+
+class Case(harness.TestCase):
+    def setUp(self):
+        self.home = Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def server(self, *options):
+        return self.enterContext(harness.Server(*SMALL, *options))
+
+    def pair(self):
+        return self.enterContext(cluster.Cluster(2, *SMALL, is_steady=False))[0].port
+
+    def tool(self, port, *words, status=0):
+        found, out, err = run(port, *words)
+        self.assertEqual(found, status, out + err)
+        return out + err
+
+    def applier(self, source, target, *options):
+        """Runs the command of the unit."""
+        line, = re.findall(r"ExecStart=@BINDIR@/minidb-cli (.*)", UNIT)
+        values = {"${STATE_DIRECTORY}": [self.home / "state"], "$OPTIONS": ["-p", target, *options],
+                  "${SOURCE}": [f"127.0.0.1:{source}"]}
+        return self.enterContext(
+            Tool(*(one for word in line.split() for one in values.get(word, [word]))))
+
+    def ends(self, tool, status):
+        self.assertEqual(tool.process.wait(harness.WAIT_S), status, tool.said)
+        tool.reader.join()
+        return tool.said
+
+
+class Restore(Case):
+    def test_from_one_node_to_a_cluster_and_back(self):
+        first, pair = self.server("--together", "bull:*").port, self.pair()
+        ask(first, "ACL", "SETUSER", "shop", "on", ">secret")
+        with Follower(first, self.home / "one") as follower:
+            follower.says("took a base")
+            ask(first, "CONFIG", "SET", "redeliver", "celery* rq:*")
+            harness.await_true("it is recorded", lambda: any(
+                b"celery" in path.read_bytes() for path in self.home.glob("one/*.aof*")))
+            follower.stop()
+        said = self.tool(pair, "restore", self.home / "one")
+        self.assertIn('not taken: the setting redeliver "celery* rq:*": add --with-settings', said)
+        self.assertIn('not taken: 1 users ("shop"): add --with-users', said)
+        self.assertEqual(setting(pair, "redeliver"), "")
+        self.assertEqual(ask(pair, "ACL", "USERS"), [b"default"])
+        said = self.tool(pair, "restore", *BOTH, self.home / "one")
+        self.assertEqual(re.findall(r"not taken: (.*?): ", said), ['the setting together "bull:*"'])
+        await_setting(pair, "celery* rq:*", "CLUSTER", "redeliver")
+
+        last = self.server().port
+        self.tool(pair, "backup", self.home / "two")
+        self.assertIn("CONFIG REWRITE", self.tool(last, "restore", *BOTH, self.home / "two"))
+        self.assertEqual(setting(last, "redeliver"), "celery* rq:*")
+        ask(pair, "CONFIG", "SET", "CLUSTER", "independent", "cache:*")
+        self.tool(pair, "backup", self.home / "three")
+        self.assertIn('not taken: the setting independent "cache:*"',
+                      self.tool(last, "restore", *BOTH, self.home / "three", status=1))
+        (self.home / "three/settings").write_text("damaged")
+        self.assertIn("not taken: settings", self.tool(last, "restore", self.home / "three"))
+
+    def test_an_import_from_minidb(self):
+        source, target = self.server("--redeliver", "jobs").port, self.server().port
+        self.assertIn('not taken: the setting redeliver "jobs"',
+                      self.tool(target, "import", f"127.0.0.1:{source}"))
+        with Tool("-p", target, "import", "--follow", *BOTH, f"127.0.0.1:{source}") as move:
+            move.says("goes on from")
+            move.stop()
+        self.assertEqual(setting(target, "redeliver"), "jobs")
+
+
+class Standby(Case):
+    def test_it_follows_settings_and_users_until_it_is_promoted(self):
+        source, target = self.pair(), self.pair()
+        ask(source, "ACL", "SETUSER", "applier", "on", ">one", *rights("source"))
+        ask(target, "ACL", "SETUSER", "applier", "on", ">two", *rights("standby"))
+        ask(target, "ACL", "SETUSER", "local")
+        ask(source, "ACL", "SETUSER", "former", "on", ">secret")
+        options = (*BOTH, *"--source-user applier --source-pass one --user applier -a two".split())
+        with self.applier(source, target, *options) as applier:
+            applier.says("goes on from")
+            self.assertEqual(ask(target, "AUTH", "former", "secret"), b"OK")
+            ask(source, "CONFIG", "SET", "CLUSTER", "redeliver", "jobs", "independent", "job*",
+                "replication-factor", 5, "groups", 1)
+            ask(source, "CONFIG", "SET", "notify-keyspace-events", "Ex")
+            ask(source, "ACL", "SETUSER", "shop", "on", ">secret", "(%R~a* +get)")
+            await_users(target, "applier default former local shop")
+            await_setting(target, "xE", "notify-keyspace-events")
+            await_setting(target, "job*", "CLUSTER", "independent")
+        ask(source, "ACL", "DELUSER", "former")
+        ask(source, "RPUSH", "jobs", "done", "waits")
+        ask(source, "LPOP", "jobs")
+        applier = self.applier(source, target, *options)
+        await_users(target, "applier default local shop")
+        catch_up(source, target)
+        self.assertIn("--with-settings", self.tool(target, "STANDBY", "PROMOTE"))
+        ask(source, "CONFIG", "SET", "CLUSTER", "redeliver", "late")
+        said = self.ends(applier, DISMISSED)
+        self.assertNotRegex(said, "[0-9a-f]{64}")
+        self.assertEqual(set(re.findall(r"not taken: (.*?): ", said.partition("promoted:")[2])),
+                         {'the setting replication-factor "5"', 'the setting groups "1"',
+                          '1 users ("applier")'})
+        self.assertEqual([setting(target, "CLUSTER", name) for name in (
+            "redeliver", "replication-factor", "groups")], ["jobs", "3", "auto"])
+        self.assertEqual(ask(target, "LRANGE", "jobs", 0, -1), [b"waits"])
+
+    def test_the_password_of_default_follows_while_clients_write(self):
+        source, target = self.server().port, self.server().port
+        for port in source, target:
+            ask(port, "ACL", "SETUSER", "u", "on", ">p", "~*", "+@all")
+        ask(target, "CONFIG", "SET", "requirepass", "own")
+        applier = self.applier(source, target, *BOTH,
+                               *"--source-user u --source-pass p --user u -a p".split())
+        with transfers(source):
+            applier.says("it has no password in the source")
+            ask(source, "ACL", "SETUSER", "shop")
+            applier.says('taken: 1 users ("shop")')
+        self.assertIn("NOAUTH", ask(target, "DBSIZE"))
+        ask(source, "CONFIG", "SET", "requirepass", "theirs")
+        applier.says('taken: 1 users ("default")')
+        self.assertEqual([ask(target, "AUTH", word) == b"OK" for word in ("theirs", "own")],
+                         [True, False])
+
+    def test_a_promotion_without_the_source_names_what_stays_behind_and_is_final(self):
+        source, target = self.server("--redeliver", "jobs", "--together", "q*"), self.server().port
+        applier = self.applier(source.port, target)
+        applier.says('redeliver "jobs": add --with-settings')
+        ask(source.port, "ACL", "SETUSER", "shop")
+        applier.says('("shop"): add --with-users')
+        source.kill()
+        ask(target, "STANDBY", "PROMOTE")
+        report = '(?s)promoted:.*together "q.*redeliver "jobs".*"shop"'
+        self.assertRegex(self.ends(applier, DISMISSED), report)
+        self.assertRegex(self.ends(self.applier(source.port, target, *BOTH), DISMISSED), report)
+        source.start()
+        self.ends(self.applier(source.port, target), DISMISSED)
+        self.assertEqual((ask(target, "SET", "k", 1), setting(target, "redeliver")), (b"OK", ""))
+
+    def test_neither_a_restart_nor_an_empty_source_takes_them_away(self):
+        source, target = self.server("--redeliver", "jobs"), self.server()
+        ask(source.port, "ACL", "SETUSER", "shop")
+        first = self.applier(source.port, target.port, *BOTH)
+        first.says("goes on from")
+        applier = self.applier(source.port, target.port, *BOTH)
+        self.assertIn("another applier", self.ends(first, DISMISSED))
+        applier.says("all is here")
+        target.stop()
+        target.start()
+        await_setting(target.port, "jobs", "redeliver")
+        source.kill()
+        empty = harness.Server(*SMALL)
+        empty.port = source.port
+        with empty:
+            self.ends(applier, 1)
+            self.ends(self.applier(source.port, target.port, *BOTH), 1)
+        self.assertEqual(setting(target.port, "redeliver"), "jobs")
+        self.assertIn(b"shop", ask(target.port, "ACL", "USERS"))
+
+
+class NamedNode(Case):
+    def test_services_start_without_it(self):
+        source, target = (self.enterContext(cluster.Quick(3, *SMALL, is_steady=False))
+                          for _ in range(2))
+        backup = self.home / "backup"
+        with (Follower(source[0].port, backup) as follower,
+              self.applier(source[0].port, target[0].port) as applier):
+            follower.catches_up()
+            applier.says("all is here")
+        self.assertNotIn("goes on", self.tool(source[0].port, "backup", "--follow", backup,
+                                              "--user", "nobody", "-a", "wrong", status=1))
+        source[0].await_dispensable()
+        target[0].await_dispensable()
+        source[0].kill()
+        target[0].signal(signal.SIGSTOP)
+        self.tool(target[0].port, "-t", "0.1", "backup", "--follow", backup, status=1)
+        follower = self.enterContext(Follower(source[0].port, backup))
+        self.applier(source[0].port, target[0].port, "-t", "2").says("goes on with the member", 2)
+        catch_up(source[1].port, target[1].port)
+        follower.catches_up()
+        self.assertEqual(len(spans(backup)), 1, follower.said)
+
+
+if __name__ == "__main__":
+    harness.main()
