@@ -357,6 +357,7 @@ class BadDays(Copying):
 class LimitedKey(http.server.BaseHTTPRequestHandler):
     """Passes requests on to the S3 server at `port`, but refuses to create a bucket."""
     protocol_version = "HTTP/1.1"
+    error_message_format = "<Error><Code>AccessDenied</Code></Error>"
     port = 0
 
     def log_message(self, *_):
