@@ -54,7 +54,7 @@ UNCHECKED static void *damage_stack(void *unused)
     expect(__builtin_return_address(0));
     volatile uintptr_t *outer = *(uintptr_t **)__builtin_frame_address(0);
     outer[1] = 0x414141414141;
-    ASSERT(calls < 0);
+    *(volatile int *)nowhere = 1;
     return unused;
 }
 
@@ -140,7 +140,7 @@ TEST(a_failed_assertion)
 
 TEST(a_stack_that_crashes_the_unwinder)
 {
-    check_crash(damage_stack, "calls < 0", SIGSEGV);
+    check_crash(damage_stack, "Segmentation fault", SIGSEGV);
 }
 
 TEST(a_stack_that_has_run_out)
