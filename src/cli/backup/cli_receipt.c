@@ -13,7 +13,9 @@ void cli_receipt_send(const struct cli_conn *like)
     cli_conn_init_like(&conn, like);
     conn.connect_ms = conn.greeting_ms = WAIT_MS;
     if (cli_conn_open(&conn) == 0) {
-        buffer_append_text(&conn.output, "CLIENT SETNAME " BACKUP_RECEIPT "\r\n");
+        struct slice words[] = { slice_from("CLIENT"), slice_from("SETNAME"),
+                                 slice_from(BACKUP_RECEIPT) };
+        cli_request(&conn.output, words, ARRAY_COUNT(words));
         int ignored = cli_conn_answer_within(&conn, WAIT_MS);
         (void)ignored;
     }
