@@ -129,7 +129,7 @@ static void clocks(struct exam *exam, const struct doctor_node *node)
 {
     const struct doctor_node *early = node;
     const struct doctor_node *late = node;
-    for (const struct doctor_node *at = node; at != NULL; at = exam_next(exam, at)) {
+    for (const struct doctor_node *at = NULL; (at = exam_next(exam, at)) != NULL;) {
         double time_us = info(exam, at, "server_time_usec");
         early = time_us < info(exam, early, "server_time_usec") ? at : early;
         late = time_us > info(exam, late, "server_time_usec") ? at : late;
