@@ -87,6 +87,7 @@ class Restore(Case):
 
         last = self.server().port
         self.tool(pair, "backup", self.home / "two")
+        self.assertNotIn("together", (self.home / "two/settings").read_text(), "0.6.0 refuses it")
         self.assertIn("CONFIG REWRITE", self.tool(last, "restore", *BOTH, self.home / "two"))
         self.assertEqual(setting(last, "redeliver"), "celery* rq:*")
         ask(pair, "CONFIG", "SET", "CLUSTER", "independent", "cache:*")
@@ -172,6 +173,19 @@ class Standby(Case):
         source.start()
         self.ends(self.applier(source.port, target), DISMISSED)
         self.assertEqual((ask(target, "SET", "k", 1), setting(target, "redeliver")), (b"OK", ""))
+
+    def test_a_restart_writes_nothing_that_the_source_no_longer_tells(self):
+        source, target = self.server("--redeliver", "jobs").port, self.server().port
+        ask(source, "ACL", "SETUSER", "former", "on", ">secret")
+        with self.applier(source, target, *BOTH) as applier:
+            applier.says("goes on from")
+        ask(source, "ACL", "SETUSER", "default", "-acl|list", "-config|get")
+        for port in source, target:
+            self.assertEqual(ask(port, "ACL", "DELUSER", "former"), 1)
+            ask(port, "CONFIG", "SET", "redeliver", "new")
+        self.applier(source, target, *BOTH).says("all is here")
+        self.assertEqual((ask(target, "ACL", "USERS"), setting(target, "redeliver")),
+                         ([b"default"], "new"))
 
     def test_neither_a_restart_nor_an_empty_source_takes_them_away(self):
         source, target = self.server("--redeliver", "jobs"), self.server()

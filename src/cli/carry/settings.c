@@ -10,8 +10,6 @@ struct setting {
     struct slice name, value;
     /* The target's value is empty if it has no such setting, or does not tell. */
     struct slice ours;
-    /* The source is older than 0.7.  Its backup may then lack a standalone node's `redeliver`. */
-    bool is_of_old_source;
 };
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
@@ -31,7 +29,9 @@ void carry_settings_add(struct buffer *text, const struct cli_reply *reply)
 {
     for (uint32_t i = 1; i + 1 < reply->count; i += 2) {
         struct slice value = cli_text(reply, i + 1);
-        if (value_find(buffer_slice(text), cli_text(reply, i), &value)) {
+        /* The restore of 0.6.0 fails at a line for `together`, so only rules get one. */
+        bool is_needless = value.size == 0 && slice_equal_nocase(cli_text(reply, i), "together");
+        if (is_needless || value_find(buffer_slice(text), cli_text(reply, i), &value)) {
             continue;
         }
         buffer_append_slice(text, cli_text(reply, i));
@@ -95,7 +95,10 @@ static bool setting_write(struct carry *carry, const struct setting *setting)
     bool is_standalone =
         carry_is_refusal(reply) && slice_begins(cli_text(reply, 0), "ERR this node is standalone");
     if (is_standalone && is_named(setting, "redeliver")) {
-        if (setting->value.size == 0 && setting->is_of_old_source) {
+        /* In a backup that 0.6.0 took of a standalone node, the value is always empty. */
+        if (setting->value.size == 0 && carry->purpose == CARRY_RESTORE) {
+            setting_say(carry, "not taken", setting,
+                        slice_from("a standalone node keeps its own; clear it with CONFIG SET"));
             return true;
         }
         reply = set_send(carry, setting, /* is_option= */ true);
@@ -144,10 +147,9 @@ static bool pass(struct carry *carry, struct slice theirs, bool writes)
 {
     struct buffer ours = { 0 };
     struct slice ignored;
-    bool is_old = !value_find(theirs, slice_from("together"), &ignored);
     bool is_good = theirs.size == 0 || carry_settings_read(carry->target, &ours, &ignored);
     for (struct slice line; is_good && cli_line_next(&theirs, &line);) {
-        struct setting setting = { cli_word_next(&line), .is_of_old_source = is_old };
+        struct setting setting = { .name = cli_word_next(&line) };
         setting.value = line;
         setting.ours = slice_from("");
         (void)value_find(buffer_slice(&ours), setting.name, &setting.ours);

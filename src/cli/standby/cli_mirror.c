@@ -119,6 +119,7 @@ static bool users_pass(struct cli_mirror *mirror)
     return true;
 }
 
+/* What only the files remember is never written: it may hold a user that has been deleted since. */
 static bool passes_run(struct cli_mirror *mirror, const struct sidecars *told)
 {
     if (text_take(mirror, "settings", &mirror->theirs.settings, &told->settings)) {
@@ -128,8 +129,9 @@ static bool passes_run(struct cli_mirror *mirror, const struct sidecars *told)
         mirror->users_ms = 0;
         key_set_free(&mirror->carry.written);
     }
-    return (client_now_ms() < mirror->settings_ms || settings_pass(mirror)) &&
-           (client_now_ms() < mirror->users_ms || users_pass(mirror));
+    return (told->settings.size == 0 || client_now_ms() < mirror->settings_ms ||
+            settings_pass(mirror)) &&
+           (told->users.size == 0 || client_now_ms() < mirror->users_ms || users_pass(mirror));
 }
 
 static void untold_say(struct cli_mirror *mirror, const struct sidecars *told)

@@ -81,13 +81,15 @@ TEST(only_a_restore_takes_the_layout)
     settings_cause(CARRY_IMPORT, "SET CLUSTER independent c*;");
 }
 
-TEST(an_old_backup_does_not_clear_the_option_of_a_standalone_node)
+TEST(only_a_running_source_clears_the_option_of_a_standalone_node)
 {
     struct scene scene;
     scene_begin(&scene, CARRY_RESTORE, "redeliver\nown\n");
     scene.is_standalone = true;
     CHECK(carry_settings(&scene.carry, slice_from("redeliver \n")) && scene.changes.size == 0);
-    CHECK(carry_settings(&scene.carry, slice_from("redeliver \ntogether \n")));
+    CHECK(scene.carry.said.count == 1 && scene.carry.refusals == 0);
+    scene.carry.purpose = CARRY_STANDBY;
+    CHECK(carry_settings(&scene.carry, slice_from("redeliver \n")));
     scene_end(&scene, "SET redeliver ;");
 }
 
