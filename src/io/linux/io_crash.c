@@ -31,6 +31,16 @@ struct crash {
 
 static struct crash crash;
 
+/* The first process of a container is not ended by a signal that it sends itself, nor by an alarm
+ * that has no handler. */
+static void on_alarm(int number)
+{
+    number = crash.first_signal != 0 ? crash.first_signal : SIGABRT;
+    (void)signal(number, SIG_DFL);
+    (void)raise(number);
+    _exit(128 + number);
+}
+
 /* Any later thread stays here until the first has ended the process. */
 static void crash_enter(void)
 {
@@ -39,6 +49,7 @@ static void crash_enter(void)
         first = 0;
         (void)pause();
     }
+    (void)sigaction(SIGALRM, &(struct sigaction){ .sa_handler = on_alarm }, NULL);
     (void)alarm(CRASH_LIMIT_S);
 }
 
@@ -80,7 +91,6 @@ static void on_signal(int number, siginfo_t *details, void *context)
         (void)signal(io_fatal_signals[i], SIG_DFL);
     }
     crash.last_act();
-    (void)alarm(0);
     sigset_t all;
     (void)sigfillset(&all);
     (void)pthread_sigmask(SIG_BLOCK, &all, NULL);

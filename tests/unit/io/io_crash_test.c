@@ -17,6 +17,7 @@
 static int *volatile nowhere;
 static void (*volatile nothing)(void);
 static volatile int calls;
+static volatile bool hangs;
 
 /* Prints "? ADDRESS", as the stack has to show the call with this return address. */
 static void expect(void *caller)
@@ -77,9 +78,20 @@ static void *store_in_thread(void *unused)
     return unused;
 }
 
+static void *store_and_hang(void *unused)
+{
+    hangs = true;
+    return store_nowhere(unused);
+}
+
 static void last_act(void)
 {
     (void)fputs("the last act\n", stderr);
+    if (hangs) {
+        /* The alarm comes at once, if it was set. */
+        (void)raise(alarm(0) > 0 ? SIGALRM : SIGKILL);
+        _exit(0);
+    }
 }
 
 static void child_run(void *(*crash)(void *), int fd)
@@ -146,6 +158,11 @@ TEST(a_stack_that_crashes_the_unwinder)
 TEST(a_stack_that_has_run_out)
 {
     check_crash(overflow, "Segmentation fault", SIGSEGV);
+}
+
+TEST(a_handler_that_hangs_ends_with_the_first_signal)
+{
+    check_crash(store_and_hang, "Segmentation fault", SIGSEGV);
 }
 
 TEST_MAIN
