@@ -36,7 +36,7 @@ class Case(harness.TestCase):
         self.assertNotIn("ERR", done.stdout)
 
     def found(self, check):
-        verdict = json.loads(self.cli("doctor", "--json").stdout)
+        verdict = json.loads(self.cli("doctor", "--json", "--skip", "backup").stdout)
         self.assertEqual(verdict["unchecked"], [])
         return [one for one in verdict["findings"] if one["check"] == check]
 
@@ -63,7 +63,7 @@ class OneNode(Case):
         self.send("BRPOP jobs 0.01")
         self.mend("disk")
         self.send("CONFIG SET maxmemory 900000gb")
-        checks = "durability maxmemory redeliver eviction upgrade users password".split()
+        checks = "durability eviction maxmemory redeliver upgrade users password".split()
         for check in checks:
             self.mend(check)
         self.node.stop()
@@ -96,9 +96,17 @@ class OneNode(Case):
                   "CLIENT SETNAME minidb-backup-is-complete")
         self.assertEqual(
             self.cli("--user", "half", "-a", "p", "backup", self.home / "a").returncode, 1)
-        self.assertTrue(self.found("backup"))
+        self.assertIn("Not checked:\n  backup: no node knows", self.cli("doctor").stdout)
         self.assertEqual(self.cli("backup", self.home / "b").returncode, 0)
-        self.assertFalse(self.found("backup"))
+        self.assertNotIn("backup:", self.cli("doctor").stdout)
+
+    def test_a_frozen_node_is_given_up(self):
+        self.start()
+        self.node.process.send_signal(signal.SIGSTOP)
+        self.addCleanup(self.node.process.send_signal, signal.SIGCONT)
+        done = self.cli("doctor")
+        self.assertEqual(done.returncode, 1)
+        self.assertIn("timed out", done.stderr)
 
     def test_exit_statuses_and_rights(self):
         self.start()
@@ -165,6 +173,8 @@ class ThreeNodes(Case):
         verdict = json.loads(self.cli("--json", "doctor").stdout)
         for part, check in (("findings", "node-down"), ("unchecked", "disk")):
             self.assertIn((check, ["n3"]), [(one["check"], one["nodes"]) for one in verdict[part]])
+        self.assertEqual({one["reason"] for one in verdict["unchecked"] if one["nodes"]},
+                         {"the node does not answer"})
 
 
 if __name__ == "__main__":

@@ -91,7 +91,8 @@ static void few_replicas(struct exam *exam, const struct doctor_node *node)
     if (exam->facts->nodes_count >= 3 &&
         exam_number(exam, node, FROM_SETTINGS, "replication-factor") < 3) {
         FIND("Each partition has fewer than three replicas.",
-             .command = "CONFIG SET CLUSTER replication-factor 3");
+             .command = "CONFIG SET CLUSTER replication-factor 3",
+             .advice = "The nodes first need memory and disk for the further replicas.");
     }
 }
 
@@ -188,7 +189,8 @@ static void disk(struct exam *exam, const struct doctor_node *node)
     }
 }
 
-/* Only one node learns of a backup, so that node settles it, whatever the others lack. */
+/* Only one node learns of a backup, so that node settles it, whatever the others lack.  Any node
+ * that has started since may have been that one. */
 static void backup(struct exam *exam, const struct doctor_node *node)
 {
     for (node = exam->facts->first; node != NULL; node = node->next) {
@@ -199,10 +201,15 @@ static void backup(struct exam *exam, const struct doctor_node *node)
             exam->lack = NULL;
             return;
         }
+        if (info(&of_node, node, "uptime_in_seconds") < BACKUP_HOURS_MAX * HOUR_S &&
+            of_node.lack == NULL) {
+            of_node.lack = SAY("no node knows of a recent one, but %s has run for less than %d "
+                               "hours, and a restart makes it forget",
+                               node->id, BACKUP_HOURS_MAX);
+        }
         exam->lack = exam->lack != NULL ? exam->lack : of_node.lack;
     }
-    FIND(SAY("No node knows of a backup in the last %d hours; a restart makes it forget.",
-             BACKUP_HOURS_MAX),
+    FIND(SAY("No node knows of a backup in the last %d hours.", BACKUP_HOURS_MAX),
          .advice = "Run `minidb-cli backup --follow DIR` on another machine, best as the service "
                    "minidb-backup.");
 }
@@ -297,18 +304,33 @@ static void password(struct exam *exam, const struct doctor_node *node)
     }
 }
 
+/* Each of these categories has FLUSHALL or SHUTDOWN.  A later rule wins. */
+static bool is_dangerous(const char *rules)
+{
+    static const char *const wide[] = { "+@all",   "+@dangerous", "+@admin",
+                                        "+@write", "+@keyspace",  "+@slow" };
+    for (const char *at; (at = strstr(rules, " -@dangerous")) != NULL;) {
+        rules = at + 1;
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(wide); i++) {
+        if (doctor_is_listed(rules, wide[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void users(struct exam *exam, const struct doctor_node *node)
 {
     for (const struct doctor_fact *user = exam_sheet(exam, node, FROM_USERS)->first; user != NULL;
          user = user->next) {
         const char *rules = user->value;
         bool writes = text_glob(slice_from("*[ (W]~*"), slice_from(rules), false);
-        if (writes && doctor_is_listed(rules, "on") && !doctor_is_listed(rules, "+@dangerous") &&
-            (!doctor_is_listed(rules, "+@all") || doctor_is_listed(rules, "-@dangerous"))) {
+        if (writes && doctor_is_listed(rules, "on") && !is_dangerous(rules)) {
             return;
         }
     }
-    FIND("Every user that may write keys has the dangerous commands too.",
+    FIND("Every user that may write keys has dangerous commands too.",
          .advice = "Give each application a user, with "
                    "`ACL SETUSER NAME on >PASSWORD ~PREFIX* +@all -@dangerous`.");
 }
@@ -392,9 +414,12 @@ static void eviction(struct exam *exam, const struct doctor_node *node)
 {
     const char *policy = exam_text(exam, node, FROM_OPTIONS, "maxmemory-policy");
     if (slice_begins(slice_from(policy), "allkeys-") && has_workers(exam)) {
-        FIND(SAY("Clients take jobs with blocking pops, and maxmemory-policy is %s.", policy),
-             .option = SAY("maxmemory-policy volatile%s", policy + strlen("allkeys")),
-             .advice = "Keys of a cache then need an expiry.");
+        FIND(
+            SAY("Clients take jobs with blocking pops, and maxmemory-policy is %s.", policy),
+            .advice = SAY(
+                "Give all keys of the cache an expiry, or a full node will refuse writes. Then "
+                "send `CONFIG SET maxmemory-policy volatile%s ON ALL` and `CONFIG REWRITE ON ALL`.",
+                policy + strlen("allkeys")));
     }
 }
 
@@ -426,10 +451,12 @@ static void split(struct exam *exam, const struct doctor_node *node)
     const char *setting = exam_text(exam, node, FROM_SETTINGS, "independent");
     const char *independent = setting;
     const char *together = "";
+    const char *tag = "";
     double requests = 0;
     /* Samples from before a prefix became independent take minutes to fade. */
     double spanning = -prefixes_add(exam, FROM_INDEPENDENT, &independent);
     (void)prefixes_add(exam, FROM_TOGETHER, &together);
+    (void)prefixes_add(exam, FROM_TAG, &tag);
     for (const struct doctor_node *at = NULL; (at = exam_next(exam, at)) != NULL;) {
         requests += info(exam, at, "recent_requests");
         spanning += info(exam, at, "recent_requests_spanning");
@@ -439,6 +466,10 @@ static void split(struct exam *exam, const struct doctor_node *node)
     }
     const char *advice =
         "If the data will always fit one node, send `CONFIG SET CLUSTER groups 1`.";
+    if (tag[0] != '\0') {
+        advice = SAY("No setting suits %s: give the keys that are used together one {tag}. %s",
+                     quoted(exam, tag), advice);
+    }
     if (together[0] != '\0') {
         advice = SAY("Give related keys a {tag}, or move to a new cluster whose `--together` has "
                      "families for %s. %s",
@@ -471,24 +502,36 @@ static const char *usual_value(const struct exam *exam, const char *name)
     return usual;
 }
 
-/* The majority may be wrong, so this only advises. */
-static void options_differ(struct exam *exam, const struct doctor_node *node)
+/* The majority may be wrong, so this only advises, and never a value that drops a protection. */
+static const char *advice_to_adopt(struct exam *exam, const char *name, const char *value)
 {
     static const char fixed[] =
         "strong-reads heartbeat-ms election-timeout-ms enable-debug-command chaos";
+    static const char risky[] =
+        "appendfsync=everysec appendfsync=no strong-reads=lease chaos=yes maxmemory=0 "
+        "tls-cluster=no tls-cluster=optional tls-auth-clients=no tls-auth-clients=optional "
+        "enable-debug-command=yes auto-upgrade=yes";
+    if (doctor_is_listed(risky, SAY("%s=%s", name, value)) ||
+        (strcmp(name, "maxmemory-policy") == 0 && strcmp(value, "noeviction") != 0)) {
+        return "Choose one value for all nodes. The latter gives up a protection.";
+    }
+    value = quoted(exam, value);
+    return doctor_is_listed(fixed, name)
+               ? SAY("If the latter is right, restart with `%s %s`.", name, value)
+               : SAY("If the latter is right, send `CONFIG SET %s %s ON ALL` and "
+                     "`CONFIG REWRITE ON ALL`.",
+                     name, value);
+}
+
+static void options_differ(struct exam *exam, const struct doctor_node *node)
+{
     for (const struct doctor_fact *option = exam_sheet(exam, node, FROM_ALIKE)->first;
          option != NULL; option = option->next) {
         const char *usual = usual_value(exam, option->name);
         if (strcmp(option->value, usual) != 0) {
-            usual = quoted(exam, usual);
             FIND(SAY("%s is %s, but %s elsewhere.", option->name, quoted(exam, option->value),
-                     usual),
-                 .advice =
-                     doctor_is_listed(fixed, option->name)
-                         ? SAY("If the latter is right, restart with `%s %s`.", option->name, usual)
-                         : SAY("If the latter is right, send `CONFIG SET %s %s ON ALL` and "
-                               "`CONFIG REWRITE ON ALL`.",
-                               option->name, usual));
+                     quoted(exam, usual)),
+                 .advice = advice_to_adopt(exam, option->name, usual));
         }
     }
 }

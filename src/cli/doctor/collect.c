@@ -56,13 +56,17 @@ static void report_take(struct part part)
     }
 }
 
+/* Only `independent` gives up a guarantee, so a word of a later release is not taken for it. */
 static void spanning_take(struct part part)
 {
     const struct cli_reply *reply = part.reply;
     for (uint32_t at = part.at + 1; at < reply->nodes[part.at].end; at = reply->nodes[at].end) {
-        bool is_family = slice_equal_nocase(cli_field(reply, at, "setting"), "together");
-        doctor_fact_add(part.arena, &part.sheets[is_family], cli_field(reply, at, "prefix"),
-                        cli_field(reply, at, "requests"));
+        struct slice setting = cli_field(reply, at, "setting");
+        enum doctor_source source = slice_equal_nocase(setting, "independent") ? FROM_INDEPENDENT
+                                    : slice_equal_nocase(setting, "together")  ? FROM_TOGETHER
+                                                                               : FROM_TAG;
+        doctor_fact_add(part.arena, &part.sheets[source - FROM_INDEPENDENT],
+                        cli_field(reply, at, "prefix"), cli_field(reply, at, "requests"));
     }
 }
 
@@ -87,7 +91,7 @@ static const struct question {
     { "CONFIG GET seed redeliver " DOCTOR_PUBLIC_OPTIONS " ON ALL", FROM_OPTIONS, FROM_OPTIONS,
       pairs_take },
     { "CLUSTER REPORT ON ALL", FROM_ALIKE, FROM_ALIKE, report_take },
-    { "CLUSTER SPANNING ON ALL", FROM_INDEPENDENT, FROM_TOGETHER, spanning_take },
+    { "CLUSTER SPANNING ON ALL", FROM_INDEPENDENT, FROM_TAG, spanning_take },
     { "CONFIG GET CLUSTER *", FROM_SETTINGS, FROM_SETTINGS, pairs_take },
     { "ACL LIST", FROM_USERS, FROM_USERS, users_take },
 };
@@ -113,7 +117,8 @@ static const char *answer_take(const struct question *question, const struct cli
     struct slice text = cli_text(reply, at);
     if (reply->nodes[at].kind == CLI_ERROR) {
         node->is_silent |= at != 0 && !slice_begins(text, "ERR ") && !slice_begins(text, "NOPERM ");
-        return doctor_text_copy(arena, text);
+        bool is_lost = slice_begins(text, "UNKNOWN ") || slice_begins(text, "NOQUORUM ");
+        return at != 0 && is_lost ? "the node does not answer" : doctor_text_copy(arena, text);
     }
     if (at == 0 && !is_shared) {
         return "the reply to ON ALL leaves this node out";
@@ -138,8 +143,9 @@ static void ask(struct cli_conn *conn, const struct question *question, struct d
         const char *error =
             is_answered ? answer_take(question, &conn->link.parser.reply, &facts->arena, node)
                         : doctor_text_copy(&facts->arena, slice_from(conn->error));
-        node->sheets[question->first].error = error;
-        node->sheets[question->last].error = error;
+        for (uint32_t source = question->first; source <= question->last; source++) {
+            node->sheets[source].error = error;
+        }
     }
 }
 
@@ -147,6 +153,7 @@ bool doctor_collect(struct cli_conn *conn, struct doctor_facts *facts)
 {
     const struct cli_reply *reply = &conn->link.parser.reply;
     conn->wants_resp3 = true;
+    conn->greeting_ms = conn->connect_ms;
     if (!cli_ask(conn, "NODES", CLI_ARRAY)) {
         return false;
     }

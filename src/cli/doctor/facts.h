@@ -15,9 +15,10 @@ enum doctor_source {
     FROM_OPTIONS,
     /* These are the lines `option` of its CLUSTER REPORT. */
     FROM_ALIKE,
-    /* These are the requests by prefix in its CLUSTER SPANNING, for each setting that helps. */
+    /* These are the requests by prefix in its CLUSTER SPANNING, for each kind of advice. */
     FROM_INDEPENDENT,
     FROM_TOGETHER,
+    FROM_TAG,
     /* All nodes share the sheets of CONFIG GET CLUSTER, and of ACL LIST by user. */
     FROM_SETTINGS,
     FROM_USERS,

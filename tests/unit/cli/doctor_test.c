@@ -8,7 +8,7 @@
 
 /* A fact is "NODE SOURCE NAME=VALUE;" without the spaces.  NODE is a digit, or a star for all, and
  * SOURCE is one of these letters.  The first fact of a name counts. */
-static const char letters[DOCTOR_SOURCES + 1] = "MIOAPTSU";
+static const char letters[DOCTOR_SOURCES + 1] = "MIOAPTGSU";
 static const char sound[] =
     "1Mzone=a;2Mzone=b;3Mzone=c;*Iready=1;*Inot_ready_reason=;*Ifiles_damaged=0;"
     "*Ipartitions_damaged=0;*Ipartitions_disputed=0;*Iserver_time_usec=5e6;*Igroups=1;"
@@ -21,7 +21,8 @@ static const char sound[] =
     "*Ostrong-reads=readindex;*Oappendonly=yes;*Oappendfsync=always;*Osnapshot-log-size=1e9;"
     "*Oaof-segment-size=64e6;*Otls-port=1;*Oport=0;*Otls-cluster=yes;*Otls-replication=no;"
     "*Otls-auth-clients=no;*Ochaos=no;*Omaxmemory-policy=noeviction;*Ometrics-port=2;"
-    "*Atimeout=0;*Sreplication-factor=3;*Sgroups=on-demand;*Sindependent=;"
+    "*Iuptime_in_seconds=100000;*Atimeout=0;*Sreplication-factor=3;*Sgroups=on-demand;*"
+    "Sindependent=;"
     "*Udefault=on #1 ~* +@all;*Ubackup=on #2 %R~* -@all +readout;"
     "*Ushop=on #3 ~shop:* +@all -@dangerous;";
 
@@ -49,6 +50,7 @@ static const struct {
     { "3Ibackup_age_seconds=-1;", "backup", "" },
     { "3Ibackup_age_seconds=100000;", "backup", "" },
     { "1Ibackup_age_seconds=?;", NULL, "" },
+    { "*Iuptime_in_seconds=60;", NULL, "" },
     { "1Icluster_secret=none;", "secret on 1", "Stop all" },
     { "1Icluster_secret=short;", "secret on 1", "short" },
     { "1Oport=7001;2Otls-port=0;", "tls-clients on 1, 2", "" },
@@ -60,6 +62,9 @@ static const struct {
     { "*Ilogin_required=0;1Otls-auth-clients=yes;", "password on 2, 3", "" },
     { "*Ua\"\033=on nopass;*Ub=off nopass;", "password on 1, 2, 3", "SETUSER \"a\\\"?\"" },
     { "*Ushop=on #3 ~shop:* +@all;", "users", "" },
+    { "*Ushop=on #3 ~shop:* -@all +@read +@write;", "users", "" },
+    { "*Ushop=on #3 ~shop:* +@all -@dangerous +@admin;", "users", "" },
+    { "*Ushop=on #3 ~shop:* -@all +@write -@dangerous +info;", NULL, "" },
     { "3Ochaos=yes;", "chaos on 3", "" },
     { "1Imaxmemory_effective=0;2Itotal_system_memory=12e9;", "maxmemory on 1", "5722mb" },
     { "1Imaxmemory=15e9;1Imaxmemory_used=9e9;", "maxmemory on 1", "mend: The data" },
@@ -67,7 +72,7 @@ static const struct {
     { "3Icmdstat_brpop=calls=1;", "redeliver on 1, 2, 3", "SET CLUSTER redeliver" },
     { "*Omaxmemory-policy=allkeys-lfu;", NULL, "" },
     { "1Omaxmemory-policy=allkeys-lfu;2Icmdstat_blpop=;*Oredeliver=q;", "eviction on 1",
-      "volatile-lfu" },
+      "Then send `CONFIG SET maxmemory-policy volatile-lfu" },
     { "*Irecent_requests_spanning=4500;*Pc:*=4500;*Sindependent=b:*;", "split",
       "independent \"b:* c:*\"" },
     { "*Irecent_requests_spanning=4500;*Tbull:*=4500;", "split", "families for \"bull:*\"" },
@@ -75,6 +80,10 @@ static const struct {
     { "*Irecent_requests_spanning=4500;*Sgroups=1;", NULL, "" },
     { "*Irecent_requests_spanning=900;", NULL, "" },
     { "*Irecent_requests_spanning=900;*Irecent_requests=900;", NULL, "" },
+    { "*Irecent_requests_spanning=4500;*G*=4500;", "split", "mend: No setting suits \"*\"" },
+    { "1Aappendfsync=always;*Aappendfsync=no;", "options-differ on 1", "mend: Choose" },
+    { "1Amaxmemory-policy=noeviction;*Amaxmemory-policy=allkeys-lru;", "options-differ on 1",
+      "mend: Choose" },
     { "1Atimeout=5;", "options-differ on 1", "SET timeout \"0\" ON ALL" },
     { "1Aheartbeat-ms=5;*Aheartbeat-ms=50;", "options-differ on 1", "restart with" },
     { "3Iminidb_version=8;", "upgrade", "3 runs 8" },
@@ -155,6 +164,16 @@ TEST(a_missing_fact_is_neither_a_finding_nor_a_pass)
     doctor_text_write(&scene.verdict, &scene.text);
     CHECK(scene.verdict.findings == NULL && says(&scene, "not all checks could run"));
     CHECK(says(&scene, "seed on 1, 2, 3: a node does not tell seed") && says(&scene, "backup: "));
+    scene_end(&scene);
+}
+
+TEST(a_restarted_node_may_have_forgotten_the_backup)
+{
+    struct scene scene;
+    scene_begin(&scene, "3Ibackup_age_seconds=-1;2Iuptime_in_seconds=90000;", sound);
+    doctor_text_write(&scene.verdict, &scene.text);
+    CHECK(scene.verdict.findings == NULL && says(&scene, "Not checked:\n  backup: "));
+    CHECK(says(&scene, "2 has run for less than 26 hours"));
     scene_end(&scene);
 }
 
