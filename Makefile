@@ -121,13 +121,6 @@ else
 LIB_CFLAGS += -DMINIDB_LUA_SHARED
 endif
 
-# Warnings are errors for the project's checks (WERROR=1).  A tree that has passed their build stays
-# so, or `make` and `make test` would compile everything in turns; WERROR=0 ends that.
-ifndef WERROR
-WERROR := $(shell [ build/release/minidb -nt build/release/flags ] && grep -cs -e -Werror build/release/flags)
-endif
-export WERROR
-
 # ── variants ────────────────────────────────────────────────────────────────────────────────────
 # The code of tests takes longer to compile than to run: hence -Og -g1.  See also tests/tests.mk.
 VARIANT     ?= release
@@ -176,7 +169,14 @@ B      := build/$(VARIANT)$(if $(findstring clang,$(CC)),-clang)$(CROSS:%=-%)
 # the tree, so that they serve other clones as well.
 CCACHE  ?= $(if $(filter pgo,$(VARIANT))$(findstring ccache,$(CC)),,$(shell command -v ccache))
 CCACHE  := $(CCACHE)
-COMPILE := $(if $(CCACHE),$(CCACHE) $(CC) -fdebug-prefix-map="$$PWD"=.,$(CC))
+COMPILE  = tools/compile.sh $@ $(if $(CCACHE),$(CCACHE) $(CC) -fdebug-prefix-map="$$PWD"=.,$(CC))
+
+# Every twentieth object of the programs prints a line, so a small build stays silent.
+progress = $(eval begun += .)$(if $(filter %00 %20 %40 %60 %80,$(words $(begun))),\
+           echo "$(B): compiling file $(words $(begun)) of up to $(words $(OBJS))")
+# A make that this one starts uses all cores, unless the user has chosen a number.
+JOBS    := $(shell nproc)
+parallel = $(if $(filter -j%,$(MAKEFLAGS)),,-j$(JOBS))
 
 SHELL := /bin/bash -eo pipefail
 MAKEFLAGS += --no-builtin-rules
@@ -185,11 +185,17 @@ MAKEFLAGS += --no-builtin-rules
 all: $(addprefix $(if $(CROSS),$(B),build)/,minidb minidb-cli)   ## build the optimised build/minidb and build/minidb-cli
 
 # Rebuild everything when compiler, flags or libraries change; but first say what is missing.
-built_with = $(strip $(CC) $(FLAGS) $(LIB_DIRS) $(LIBS))
+built_with = $(strip $(CC) $(filter-out -Werror,$(FLAGS)) $(LIB_DIRS) $(LIBS))
 refuse     = $(if $1,$(error cannot build with these libraries: $1; run tools/deps.sh $(if $(CROSS),arm64,build)))
 $(B)/flags: FORCE
 	$(call refuse,$(shell echo '$(built_with)' | cmp -s - $@ || $(libraries) missing))
 	@mkdir -p $(@D); echo '$(built_with)' | cmp -s - $@ || echo '$(built_with)' > $@
+
+# The project's checks make errors of warnings (WERROR=1).  That changes no object, so they compile
+# again only the files that have drawn a warning.
+ifneq ($(filter -Werror,$(FLAGS)),)
+$(basename $(shell find $(B) -name '*.o.warnings' 2>/dev/null)): FORCE
+endif
 
 # One include farm per layer: it holds links to the layer itself and to what it may include.
 define layer
@@ -200,7 +206,7 @@ $(B)/inc/$(1)/.ok: Makefile $(if $(filter generic,$1 $(deps_$1)),src/types)
 	@for d in $(foreach d,$(1) $(deps_$(1)),$(call folder,$d)); do \
 	  mkdir -p $$$$(dirname $$(@D)/$$$$d) && ln -sr src/$$$$d $$(@D)/$$$$d; done; touch $$@
 $$(objs_$(1)): $(B)/%.o: %.c $(B)/flags $(B)/inc/$(1)/.ok
-	@mkdir -p $$(@D)
+	@mkdir -p $$(@D); $$(progress)
 	$$(Q)$$(COMPILE) $$(FLAGS) $$(DEFS) -I$(B)/inc/$(1) $(api_$(1)) -ffile-prefix-map=$(B)/inc/$(1)/=src/ -MMD -MP -c $$< -o $$@
 $(B)/lib$(1).a: $$(filter-out %/node/main.o %/cli/cli.o,$$(objs_$(1)))
 	@rm -f $$@; $$(AR) rcs $$@ $$^

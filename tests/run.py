@@ -93,8 +93,8 @@ def run_again(results):
 
 def run_asked(asked, results):
     tiers = chosen(asked.what, asked.stages, asked.tests)
-    # Another compiler's warnings are no reason for `make check` to fail, and a few tests are no
-    # reason to compile everything with other flags.
+    # Another compiler's warnings are no reason for `make check` to fail, and a warning in
+    # unfinished work must not keep a few chosen tests from running.
     if asked.what != "check" and not asked.tests:
         os.environ["WERROR"] = "1"
     if asked.what in ("test", "all") and not (asked.stages or asked.tests):

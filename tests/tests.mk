@@ -1,7 +1,6 @@
 # Targets for developers: tests, checks, fuzzing, a node to try.
 
 PYTHON := /usr/bin/python3
-JOBS   := $(shell nproc)
 
 # The simulated machine is a backend of the layer io that only tests link.
 machine      := $(B)/libmachine.a
@@ -41,11 +40,12 @@ endif
 NODES ?= 3
 run:                               ## install what is missing, build, start three nodes on ports 7001 ... (NODES=1: one)
 	@tools/deps.sh build
-	@$(MAKE) --no-print-directory -j$(JOBS) all
+	@$(MAKE) --no-print-directory $(parallel) all
 ifeq ($(NODES),1)
 	@echo "minidb starts on port 7001, data in ./data/node1; Ctrl-C stops it."
 	@echo "Talk to it:  build/minidb-cli   or   redis-cli -p 7001"
-	@exec build/minidb --port 7001 --data-dir ./data/node1 $(ARGS)
+	@$(if $(filter --metrics-port%,$(ARGS)),,echo "Its status page:  http://127.0.0.1:9701/")
+	@exec build/minidb --port 7001 --metrics-port 9701 --data-dir ./data/node1 $(ARGS)
 else
 	@exec tools/cluster.sh $(NODES) $(ARGS)
 endif

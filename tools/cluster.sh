@@ -1,7 +1,8 @@
 #!/bin/bash
 # cluster.sh — a cluster on this machine, in the foreground: cluster.sh [nodes] [options ...]
 #
-# Node i listens on port 7000 + i for clients and 8000 + i for the other nodes; its data lies in
+# Node i listens on port 7000 + i for clients, 8000 + i for the other nodes, and 9700 + i for its
+# status page; --metrics-port names the port of the first page, or 0 for none.  Its data lies in
 # ./data/node<i>, its log in ./data/node<i>.log.  What is worth seeing is shown here, line by line.
 # Ctrl-C stops all nodes cleanly.  A node that ends by itself (kill it, to see what happens) is not
 # started again: the line that says so shows how.
@@ -10,7 +11,20 @@ cd "$(dirname "$0")/.."
 
 count=${1:-3}
 shift || true
-options=("$@")
+options=()
+page_port=9701
+while [ $# -gt 0 ]; do
+    case $1 in
+    --metrics-port) page_port=${2:-}; shift ;;
+    --metrics-port=*) page_port=${1#*=} ;;
+    *) options+=("$1") ;;
+    esac
+    shift
+done
+if ! [[ $page_port =~ ^(0|[1-9][0-9]{0,4})$ ]]; then
+    echo "cluster.sh: --metrics-port takes a port, or 0" >&2
+    exit 2
+fi
 declare -a pids=()
 declare -A names=()
 stopping=0
@@ -21,6 +35,7 @@ start_line() { # of node $1, as one would type it
     local seed=""
     [ "$1" -gt 1 ] && seed=" --seed 127.0.0.1:8001"
     echo "build/minidb --node-id node$1 --port $((7000 + $1)) --cluster-port $((8000 + $1))" \
+        "--metrics-port $((page_port == 0 ? 0 : page_port + $1 - 1))" \
         "--data-dir ./data/node$1 --log-file ./data/node$1.log$seed"
 }
 
@@ -136,6 +151,9 @@ show_logs < <(sleep 0.1; exec tail -n +1 -F data/node*.log --pid=$$ 2>/dev/null)
 viewer=$!
 say "$count nodes on ports 7001 to $((7000 + count)), data in ./data/node1 ... ; Ctrl-C stops them"
 say "talk to any of them:  build/minidb-cli 127.0.0.1 7001   or   redis-cli -p 7001"
+if [ "$page_port" != 0 ]; then
+    say "the status page:  http://127.0.0.1:$page_port/   (the other nodes use the next ports)"
+fi
 
 while [ "${#names[@]}" -gt 0 ]; do
     ended=""

@@ -45,10 +45,18 @@ class Sources(harness.TestCase):
         os.environ.pop("WERROR", None)
         with open(os.path.join(self.root, "src/base/prng.c"), "a", encoding="ascii") as file:
             file.write("#warning of a compiler to come\n")
-        for words, status in (([], 0), (["WERROR=1"], 2), ([], 0)):
+        for words, status in (([], 0), (["WERROR=1"], 2), (["WERROR=1"], 2), ([], 0)):
             result = self.make(*words, "build/release/src/base/prng.o")
             self.assertEqual(result.returncode, status, words)
             self.assertIn("of a compiler to come", result.stderr)
+
+    def test_a_build_shows_progress_and_serves_the_checks(self):
+        words = "Q=", "CFLAGS=-O0", "build/release/libbase.a", "build/release/libsharding.a"
+        self.assertRegex(self.make("WERROR=", *words).stdout, r"compiling file 20 of up to \d{3}")
+        for setting in "WERROR=1", "WERROR=":
+            result = self.make(setting, "CC=gcc", *words)
+            self.assertEqual(result.returncode, 0)
+            self.assertNotIn("compil", result.stdout)
 
     def test_a_users_linker_flags_are_added_to_ours(self):
         said = self.make("--dry-run", "LDFLAGS=-L/opt/x", "build/release/libminidb.so").stdout

@@ -8,6 +8,7 @@ and a `kill` has to end a node.
 """
 
 import contextlib
+import http.client
 import os
 import pty
 import re
@@ -117,6 +118,10 @@ class Reader(contextlib.ExitStack):
             self.await_output(f"minidb-cli -p {port} INFO raft | grep ^ready:", "ready:1")
         self.await_output("minidb-cli NODES", "... ALIVE ... 256 ..." * 3)
         self.await_output("minidb-cli safe-to-stop node1", "node1 may stop")
+        for number in 1, 2, 3:
+            with contextlib.closing(http.client.HTTPConnection("127.0.0.1", 9700 + number)) as page:
+                page.request("GET", "/status.json")
+                assert b'"node":"node%d"' % number in page.getresponse().read()
 
     def on_machine(self, name, command):
         """A machine of the recipe is an address and a directory, and its service a process."""
