@@ -1,4 +1,4 @@
-# Installing: `make install`, `make uninstall`, `make deb` and `make dist`.
+# Installing: `make install`, `make uninstall`, `make deb`, `make dist` and `make release`.
 #
 #   PREFIX    /usr/local; configuration and data lie in /etc and /var/lib, for other prefixes than
 #             /usr and /usr/local below them
@@ -24,7 +24,7 @@ to_lib   = $(DESTDIR)$(LIBDIR)
 to_api   = $(DESTDIR)$(PREFIX)/include/minidb/minidb.h
 to_doc   = $(DESTDIR)$(PREFIX)/share/doc/minidb
 
-manual = README.md CHANGELOG.md CONTRIBUTING.md LICENSE \
+manual = README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE \
          $(wildcard docs/*.* docs/*/*.* examples/*.* examples/*/*.*)
 
 in_home    = $(filter /home/% /root/%,$(PREFIX)/ $(CONFDIR) $(STATEDIR))
@@ -41,10 +41,10 @@ is_trained = { [ '$(BUILD)' = pgo ] && [ -f build/pgo/trained ] && \
 
 .PHONY: install uninstall deb programs
 programs:
-	@type help2man $(PYTHON) >/dev/null 2>&1 || tools/deps.sh install
-	@$(is_trained) || { [ '$(BUILD)' = pgo ] && $(MAKE) --no-print-directory pgo; } || \
-	  $(MAKE) --no-print-directory all
-	@$(MAKE) --no-print-directory lib
+	@tools/deps.sh install
+	@$(is_trained) || { [ '$(BUILD)' = pgo ] && $(MAKE) --no-print-directory $(parallel) pgo; } || \
+	  $(MAKE) --no-print-directory $(parallel) all
+	@$(MAKE) --no-print-directory $(parallel) lib
 install: programs                  ## install programs, client library, manual, systemd units ... (PREFIX, DESTDIR)
 	@from=build; what="release build"; \
 	if $(is_trained); then from=build/pgo; what="profile-guided build"; fi; \
@@ -94,15 +94,17 @@ image:                             ## build the container image (ENGINE=docker|p
 VERSION      = $(shell sed -n 's/^.define MINIDB_VERSION "\(.*\)"/\1/p' src/base/version.h)
 DEB_VERSION ?= $(VERSION)+$(shell date -u -d @$(COMMITTED) +%Y%m%d.%H%M%S).$(REVISION)
 package      = build/deb/minidb
+# dpkg-buildpackage only packs what is built, so it does not need build-essential.
 deb:                               ## build Debian packages in build/deb: server, tools, client library
-	@command -v dh >/dev/null || tools/deps.sh deb
+	@tools/deps.sh deb
 	@rm -rf build/deb && mkdir -p $(package) && cp -r dist/debian $(package)
 	@$(MAKE) --no-print-directory install DESTDIR='$(CURDIR)/$(package)/root' PREFIX=/usr \
 	  UNITDIR=/lib/systemd/system LIBDIR=/usr/lib/$$(dpkg-architecture -qDEB_HOST_MULTIARCH)
 	@printf '%s\n' 'minidb ($(DEB_VERSION)) unstable; urgency=medium' '' '  * See CHANGELOG.md.' '' \
 	  " -- minidb authors <minidb@localhost>  $$(date -u -R -d @$(COMMITTED))" \
 	  >$(package)/debian/changelog
-	@cd $(package) && dpkg-buildpackage --build=binary --no-sign >../log 2>&1 || { cat ../log; exit 1; }
+	@cd $(package) && dpkg-buildpackage --build=binary --no-sign --ignore-builtin-builddeps \
+	  >../log 2>&1 || { cat ../log; exit 1; }
 	@ls build/deb/*.deb
 
 # ── tarball ─────────────────────────────────────────────────────────────────────────────────────
@@ -128,3 +130,8 @@ pack: $(tarball)/bin/minidb $(tarball)/bin/minidb-cli
 	@install -m 644 LICENSE $(tarball)
 	@$(with_libs) $(tarball)/bin/minidb --help=conf >$(tarball)/minidb.conf
 	@$(with_libs) dist/tarball.sh $(tarball) $(COMMITTED) $(filter %.a,$(packed_libs)) $(xxhash_h)
+
+# ── release ─────────────────────────────────────────────────────────────────────────────────────
+.PHONY: release
+release:                           ## build the last commit's sources, tarball, packages and checksums in build/publish
+	@dist/release.sh minidb-$(VERSION)

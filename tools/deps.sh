@@ -58,8 +58,9 @@ bench_packages="redis-server redis-tools libhiredis-dev python3 etcd-server
 # These may come from elsewhere: looked for by command.
 test_commands="node:nodejs npm:npm"
 ci_commands="promtool:prometheus chromium:chromium go:golang-go"
-# Newer than Debian's, from conda-forge: the folder in build/peers, and the package.
-peers="valkey:valkey-server=9.1 redis:redis-server=8.8 rclone:rclone=1.73"
+# From conda-forge, since Debian has none as new: the folder in build/peers, and the package.
+peers="valkey:valkey-server=9.1 redis:redis-server=8.8 rclone:rclone=1.73
+       actionlint:actionlint=1.7"
 # Servers that Debian starts when their package is installed.  Ours is not to have them running.
 services="redis-server:redis-server etcd-server:etcd prometheus:prometheus"
 
@@ -207,7 +208,7 @@ install_peers() {
     local pair to package
     for pair in $peers; do
         to=build/peers/${pair%%:*} package=${pair##*:}
-        if [[ $("$to/bin/${package%=*}" --version 2>/dev/null) = *[=v]"${package#*=}."* ]]; then
+        if [[ v$("$to/bin/${package%=*}" --version 2>/dev/null) = *[=v]"${package#*=}."* ]]; then
             continue
         elif ! has micromamba; then
             say "no micromamba, so no $package: the tests that need it are skipped"

@@ -373,8 +373,18 @@ class Elsewhere(harness.TestCase):
 @harness.needs("dpkg-deb")
 @harness.needs("dh")
 class Packages(harness.TestCase):
+    def path_without_build_essential(self):
+        """With this PATH, dpkg-buildpackage finds that only debhelper is installed."""
+        home = self.enterContext(tempfile.TemporaryDirectory())
+        with open(f"{home}/status", "w", encoding="utf-8") as file:
+            file.write(run("dpkg-query", "--status", "debhelper").stdout)
+        with open(f"{home}/dpkg-checkbuilddeps", "w", encoding="utf-8") as file:
+            file.write(f'#!/bin/sh\nexec /usr/bin/dpkg-checkbuilddeps --admindir={home} "$@"\n')
+        os.chmod(file.name, 0o755)
+        return f"PATH={home}:{os.environ['PATH']}"
+
     def test_contents(self):
-        said = make("deb", "DPKG_DEB_COMPRESSOR_TYPE=none")
+        said = make("deb", "DPKG_DEB_COMPRESSOR_TYPE=none", self.path_without_build_essential())
         packages = [path for path in said.split() if path.endswith(".deb")]
         server = packages[2]
         for package, files in zip(packages, (DEVELOPMENT_FILES, LIBRARY_FILES, SERVER_FILES,
