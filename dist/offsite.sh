@@ -28,7 +28,10 @@ rclone finds its remotes as usual, such as in the file that RCLONE_CONFIG names.
 END
 }
 
-say() { echo "minidb-offsite: $*" >&2; }
+# All that it says on standard error is an error, which systemd's journal takes from this prefix.
+priority=
+[ "${JOURNAL_STREAM:-none}" != "$(stat -Lc %d:%i /proc/$$/fd/2 2>&1)" ] || priority='<3>'
+say() { echo "${priority}minidb-offsite: $*" >&2; }
 
 refuse() {
     say "$*; see --help"

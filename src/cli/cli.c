@@ -27,6 +27,7 @@
 #include "base/position.h"
 #include "base/text.h"
 #include "base/version.h"
+#include "io/journal.h"
 #include "rdb/rdb_dialect.h"
 
 #include <arpa/inet.h>
@@ -882,6 +883,7 @@ static bool passwords_find(struct options *options)
 
 int main(int argc, char **argv)
 {
+    journal_rank_stderr();
     if (setlocale(LC_CTYPE, "") == NULL || MB_CUR_MAX == 1) {
         (void)setlocale(LC_CTYPE, "C.UTF-8");
     }

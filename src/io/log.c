@@ -12,6 +12,7 @@
 #include "base/buffer.h"
 #include "base/mem.h"
 #include "base/text.h"
+#include "io/journal.h"
 #include "io/linux/io_spawn.h"
 #include "io/log_last.h"
 #include "io/log_recent.h"
@@ -37,6 +38,7 @@ struct log {
     _Atomic(uint32_t) format;
     struct log_options options; /* `file` is owned */
     bool has_thread;
+    bool goes_to_journal;
     pthread_t thread;
     pthread_mutex_t mutex;
     pthread_cond_t filled;  /* there is something to write, or to stop for */
@@ -108,6 +110,7 @@ int log_open(const struct log_options *options, struct log **out_log)
         log->options.file = memcpy(mem_alloc(size), options->file, size);
     }
     log->fd = fd;
+    log->goes_to_journal = journal_reads(fd);
     atomic_init(&log->level, (uint32_t)options->level);
     atomic_init(&log->format, (uint32_t)options->format);
     (void)pthread_mutex_init(&log->mutex, NULL);
@@ -630,6 +633,7 @@ static void line_format(const struct log *log, struct buffer *line, enum log_lev
     enum log_format format = atomic_load_explicit(&log->format, memory_order_relaxed);
     char time_text[LOG_TIME_BYTES];
     log_time_write(clock_now_ms(log), time_text);
+    buffer_append_text(line, log->goes_to_journal ? journal_prefix(level) : "");
     buffer_printf(line,
                   format == LOG_JSON ? "{\"time\":\"%s\",\"level\":\"%s\",\"event\":\"%s\""
                                      : "time=%s level=%s event=%s",

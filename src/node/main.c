@@ -10,6 +10,7 @@
 #include "config/config_tls.h"
 #include "io/io.h"
 #include "io/io_chaos.h"
+#include "io/journal.h"
 #include "io/linux/io_crash.h"
 #include "io/linux/io_usage.h"
 #include "io/log.h"
@@ -136,6 +137,7 @@ static void passwords_hide(int argc, char **argv)
 
 int main(int argc, char **argv)
 {
+    journal_rank_stderr();
     if (argc >= 2 && strcmp(argv[1], "--check") == 0) {
         return check(argc - 2, argv + 2);
     }
@@ -284,6 +286,21 @@ static int begin_anew(struct config *config, const struct node *node, struct io 
     return status < 0 ? status : has_seed ? 1 : -EINVAL;
 }
 
+/* The unit of systemd makes most of the machine read-only, and hides the home directories. */
+static void sandbox_explain(const char *error, const char *path, bool is_file)
+{
+    bool may_be_hidden = strstr(error, strerror(EACCES)) != NULL && getenv("INVOCATION_ID") != NULL;
+    if (strstr(error, strerror(EROFS)) == NULL && !may_be_hidden) {
+        return;
+    }
+    const char *name = is_file ? strrchr(path, '/') : NULL;
+    (void)fprintf(stderr,
+                  "minidb: under systemd, create the directory for the service's user, and add "
+                  "ReadWritePaths=%.*s to [Service] with 'systemctl edit minidb'%s\n",
+                  (int)(name != NULL ? (size_t)(name - path) : strlen(path)), path,
+                  may_be_hidden ? "; below /home or /root, also ProtectHome=read-only" : "");
+}
+
 /* A node's life, from its start to its end. */
 static int live(struct node *node, struct config *config, struct io *io, struct log *log)
 {
@@ -292,6 +309,7 @@ static int live(struct node *node, struct config *config, struct io *io, struct 
     if (status < 0) {
         (void)fprintf(stderr, "minidb: %s: cannot set its old files aside: %s\n", config->data_dir,
                       strerror(-status));
+        sandbox_explain(strerror(-status), config->data_dir, /* is_file= */ false);
         return status;
     }
     status = node_start(node, config, io, log, error, sizeof(error));
@@ -318,6 +336,9 @@ static int live(struct node *node, struct config *config, struct io *io, struct 
         }
         log_flush(log, 1000);
         (void)fprintf(stderr, "minidb: %s\n", error);
+        if (!node->is_serving && strstr(error, config->data_dir) != NULL) {
+            sandbox_explain(error, config->data_dir, /* is_file= */ false);
+        }
     }
     if (status < 0 && node->is_serving) {
         log_flush(log, 1000);
@@ -372,6 +393,7 @@ static int serve(struct config *config)
     if (status < 0) {
         (void)fprintf(stderr, "minidb: cannot open the log %s: %s\n", config->log_file,
                       strerror(-status));
+        sandbox_explain(strerror(-status), config->log_file, /* is_file= */ true);
         io_tls_policy_release(&policy);
         io_free(io);
         return EXIT_FAILURE;

@@ -1,0 +1,89 @@
+/*
+ * journal.c — see journal.h.
+ */
+#include "io/journal.h"
+
+#include "base/mem.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* A child with other output inherits the variable too, so it has to name this very file. */
+bool journal_reads(int fd)
+{
+    const char *stream = getenv("JOURNAL_STREAM");
+    struct stat about;
+    if (stream == NULL || fstat(fd, &about) != 0) {
+        return false;
+    }
+    char name[48];
+    (void)snprintf(name, sizeof(name), "%ju:%ju", (uintmax_t)about.st_dev, (uintmax_t)about.st_ino);
+    return strcmp(name, stream) == 0;
+}
+
+const char *journal_prefix(enum log_level level)
+{
+    static const char *const prefixes[] = {
+        [LOG_DEBUG] = "<7>", [LOG_INFO] = "<6>", [LOG_WARN] = "<4>", [LOG_ERROR] = "<3>"
+    };
+    return prefixes[level];
+}
+
+#ifdef __GLIBC__
+
+/* A line is collected and written at once, so that no line of the log gets between its parts. */
+struct ranked_line {
+    FILE *out;
+    size_t size;
+    char text[LOG_LINE_BYTES_MAX];
+};
+
+static void line_end(struct ranked_line *line)
+{
+    struct slice text = slice_make(line->text, line->size);
+    bool is_error = slice_begins(text, "minidb:") || slice_begins(text, "minidb-cli:");
+    (void)fprintf(line->out, "%s%.*s\n", journal_prefix(is_error ? LOG_ERROR : LOG_WARN),
+                  (int)text.size, text.data);
+    line->size = 0;
+}
+
+static ssize_t ranked_write(void *cookie, const char *data, size_t size)
+{
+    struct ranked_line *line = cookie;
+    for (size_t at = 0; at < size; at++) {
+        if (data[at] == '\n' || line->size == sizeof(line->text)) {
+            line_end(line);
+        }
+        if (data[at] != '\n') {
+            line->text[line->size++] = data[at];
+        }
+    }
+    return (ssize_t)size;
+}
+
+void journal_rank_stderr(void)
+{
+    if (!journal_reads(STDERR_FILENO)) {
+        return;
+    }
+    struct ranked_line *line = mem_zalloc(sizeof(*line));
+    line->out = stderr;
+    FILE *ranked = fopencookie(line, "w", (cookie_io_functions_t){ .write = ranked_write });
+    if (ranked == NULL) {
+        mem_free(line);
+        return;
+    }
+    (void)setvbuf(ranked, NULL, _IONBF, 0);
+    stderr = ranked;
+}
+
+#else
+
+/* musl's `stderr` cannot be replaced. */
+void journal_rank_stderr(void)
+{
+}
+
+#endif
