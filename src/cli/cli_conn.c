@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "base/text.h"
+#include "base/text_file.h"
 #include "cli/cli_secret.h"
 #include "cli/shell/cli_line.h"
 
@@ -168,13 +169,12 @@ static int connect_wait(struct cli_conn *conn)
     return broken(conn, -EHOSTUNREACH, link->error);
 }
 
-static int greet(struct cli_conn *conn)
+static int greet(struct cli_conn *conn, const char *password)
 {
-    cli_secret_renew(conn->password_file, &conn->password);
     struct client_greeting greeting = { 0 };
     struct client_greeting_words words = {
         .user = conn->user,
-        .password = conn->password,
+        .password = password,
         .database = conn->database,
         .stays_resp2 = !conn->wants_resp3,
         .takes_any = true,
@@ -192,6 +192,23 @@ static int greet(struct cli_conn *conn)
     conn->is_resp3 = greeting.is_resp3;
     int error = greeting.is_hopeless ? -EACCES : -ECONNREFUSED;
     return greeting.refusal[0] != '\0' ? broken(conn, error, greeting.refusal) : 0;
+}
+
+/* A password file's byte order mark is left out if the server refuses the password with it. */
+static int log_in(struct cli_conn *conn)
+{
+    cli_secret_renew(conn->password_file, &conn->password);
+    int result = greet(conn, conn->password);
+    const char *shown = password_as_shown(conn->password);
+    if (result != -EACCES || conn->password_file == NULL || shown == NULL) {
+        return result;
+    }
+    result = connect_wait(conn);
+    result = result < 0 ? result : greet(conn, shown);
+    if (result == 0) {
+        memmove(conn->password, shown, strlen(shown) + 1);
+    }
+    return result;
 }
 
 /* Whether the reply to EXEC says that the queued login has succeeded. */
@@ -274,7 +291,7 @@ int cli_conn_open(struct cli_conn *conn)
     conn->queued = 0;
     conn->is_in_multi = conn->is_watching = false;
     int result = connect_wait(conn);
-    result = result < 0 ? result : greet(conn);
+    result = result < 0 ? result : log_in(conn);
     struct slice level[] = { slice_from("CONSISTENCY"), slice_from(conn->level) };
     return result == 0 && level[1].size > 0 ? cli_conn_command(conn, level, 2) : result;
 }

@@ -4,6 +4,7 @@
 #include "cli/cli_secret.h"
 
 #include "base/mem.h"
+#include "base/text_file.h"
 #include "client/client.h"
 
 #include <errno.h>
@@ -16,7 +17,7 @@ enum { SECRET_BYTES_MAX = 4096 };
 /* NULL, or what is wrong; then *secret stays. */
 static const char *file_read(const char *path, char **secret)
 {
-    char text[SECRET_BYTES_MAX + sizeof("\r\n")];
+    char text[2 * SECRET_BYTES_MAX];
     FILE *file = fopen(path, "rbe");
     if (file == NULL) {
         return strerror(errno);
@@ -24,16 +25,18 @@ static const char *file_read(const char *path, char **secret)
     size_t size = fread(text, 1, sizeof(text), file);
     int error = ferror(file) != 0 ? errno : 0;
     (void)fclose(file);
-    size -= size > 0 && text[size - 1] == '\n';
-    size -= size > 0 && text[size - 1] == '\r';
-    if (error != 0 || size == 0) {
-        return error != 0 ? strerror(error) : "it is empty";
+    if (error != 0) {
+        return strerror(error);
     }
-    if (size > SECRET_BYTES_MAX || memchr(text, '\0', size) != NULL ||
-        memchr(text, '\n', size) != NULL) {
+    struct slice line;
+    if (size == sizeof(text) || !text_only_line(slice_make(text, size), &line) ||
+        line.size > SECRET_BYTES_MAX || memchr(text, '\0', line.size) != NULL) {
         return "it has to be one line of text, of at most 4096 bytes";
     }
-    text[size] = '\0';
+    if (line.size == 0) {
+        return "it is empty";
+    }
+    text[line.size] = '\0';
     mem_free(*secret);
     *secret = client_text_copy(text);
     return NULL;

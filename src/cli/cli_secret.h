@@ -1,8 +1,8 @@
 /*
  * cli_secret.h — a password from the environment: in NAME, or in the file that NAME_FILE names.
  *
- * The file may end with a newline.  It is read again for each login, so that a tool which runs for
- * months takes up a new password.
+ * The file may end with blank lines.  It is read again for each login, so that a tool which runs
+ * for months takes up a new password.
  */
 #pragma once
 

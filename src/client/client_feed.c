@@ -10,6 +10,7 @@
 #include "client/client_feed.h"
 
 #include "base/mem.h"
+#include "base/text_file.h"
 #include "client/client.h"
 #include "client/client_commit.h"
 
@@ -30,6 +31,8 @@ struct minidb_feed {
     char *user, *password, *pattern; /* owned; NULL: none */
     client_password_renew *renew;    /* NULL: the password stays */
     const char *password_file;
+    /* This is the password without its file's byte order mark, until it is tried; or NULL. */
+    const char *second_try;
     struct client_nodes nodes;
     struct client_link link;
     struct buffer output;
@@ -139,23 +142,33 @@ static void refused(struct minidb_feed *feed, struct slice error)
 
 /* ── the protocol ────────────────────────────────────────────────────────────────────────────── */
 
+static void ask_login(struct minidb_feed *feed, const char *password)
+{
+    struct slice words[3] = { slice_from("AUTH") };
+    uint32_t count = 1;
+    if (feed->user != NULL) {
+        words[count++] = slice_from(feed->user);
+    }
+    words[count++] = slice_from(password);
+    cli_request(&feed->output, words, count);
+}
+
 /* Goes to the next state, and queues its request. */
 static void ask_next(struct minidb_feed *feed)
 {
     char position[POSITION_TEXT_BYTES];
-    struct slice words[3];
+    struct slice words[2];
     uint32_t count = 0;
     if (feed->state == FEED_CONNECTING && feed->password != NULL) {
         feed->state = FEED_AUTH;
         if (feed->renew != NULL) {
             feed->renew(feed->password_file, &feed->password);
         }
-        words[count++] = slice_from("AUTH");
-        if (feed->user != NULL) {
-            words[count++] = slice_from(feed->user);
-        }
-        words[count++] = slice_from(feed->password);
-    } else if (feed->state != FEED_NODES) {
+        feed->second_try = feed->password_file != NULL ? password_as_shown(feed->password) : NULL;
+        ask_login(feed, feed->password);
+        return;
+    }
+    if (feed->state != FEED_NODES) {
         feed->state = FEED_NODES;
         words[count++] = slice_from("NODES");
     } else {
@@ -181,6 +194,10 @@ static void reply_take(struct minidb_feed *feed)
     }
     if (reply->nodes[0].kind != CLI_ERROR) {
         client_nodes_learn_all(&feed->nodes, reply);
+    } else if (feed->state == FEED_AUTH && feed->second_try != NULL) {
+        ask_login(feed, feed->second_try);
+        feed->second_try = NULL;
+        return;
     } else if (feed->state == FEED_AUTH ||
                !(slice_begins(cli_text(reply, 0), "NOPERM ") ||
                  slice_begins(cli_text(reply, 0), "ERR unknown command"))) {

@@ -14,6 +14,7 @@
 #include "base/mem.h"
 #include "base/sha256.h"
 #include "base/text.h"
+#include "base/text_file.h"
 #include "config/config_redis.h"
 #include "network/protocol/protocol_resp.h"
 
@@ -298,13 +299,6 @@ static bool line_assign(struct reading *reading, struct slice line, struct buffe
     return ok;
 }
 
-/* Windows' editors begin a file with a mark. */
-static struct slice without_mark(struct slice text)
-{
-    bool has_mark = text.size >= 3 && memcmp(text.data, "\xEF\xBB\xBF", 3) == 0;
-    return has_mark ? slice_make(text.data + 3, text.size - 3) : text;
-}
-
 /* Why no line of it can be read, or NULL. */
 static const char *form_trouble(struct slice text)
 {
@@ -330,7 +324,7 @@ static void text_read(struct reading *reading, const char *name, struct slice te
     }
     struct buffer why = { 0 };
     struct slice line;
-    text = without_mark(text);
+    text = text_without_mark(text);
     for (uint32_t number = 1; reading->wrong < WRONG_LINES_MAX && line_next(&text, &line);
          number++) {
         line = trimmed(line);
@@ -473,7 +467,7 @@ void config_file_rewritten(const struct config *config, struct slice text, struc
 {
     uint32_t lines_left[CONFIG_OPTIONS_COUNT] = { 0 }; /* that set the option, from here on */
     struct slice line;
-    struct slice settings = without_mark(text);
+    struct slice settings = text_without_mark(text);
     buffer_append(out, text.data, text.size - settings.size);
     for (struct slice rest = settings; line_next(&rest, &line);) {
         int id = line_option(line);

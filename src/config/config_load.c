@@ -7,6 +7,8 @@
  */
 #include "config/config.h"
 
+#include "base/text_file.h"
+
 #include <ctype.h>
 #include <stdio.h>
 
@@ -253,24 +255,47 @@ static void environment_warn(struct config *config, char **environment)
     }
 }
 
+/* A byte order mark stays in a value that can hold one: without it the node would have another
+ * secret than its cluster, or another directory than before. */
+static bool file_value_assign(struct config *config, enum config_id id, const char *path,
+                              struct slice value, struct buffer *error)
+{
+    struct slice shown = text_without_mark(value);
+    size_t error_size = error->size;
+    if (!config_assign(config, id, SOURCE_ENV, value, error)) {
+        error->size = error_size;
+        return config_assign(config, id, SOURCE_ENV, shown.size > 0 ? shown : value, error);
+    }
+    const struct config_option *option = config_option_at(id);
+    bool works_as_shown = option->kind == CONFIG_PASSWORD && shown.size > 0 &&
+                          id != CONFIG_ID_cluster_secret && id != CONFIG_ID_cluster_secret_also;
+    if (shown.size < value.size && !works_as_shown) {
+        buffer_printf(&config->warnings,
+                      "%.512s begins with a byte order mark, which editors hide; it counts as "
+                      "part of %s\n",
+                      path, option->name);
+    }
+    return true;
+}
+
 /* An empty file is an error, as a secret that is missing must not pass in silence. */
 static bool value_file_load(struct config *config, enum config_id id, const char *path,
                             struct buffer *error)
 {
     struct buffer text = { 0 };
+    struct slice value = { 0 };
     int status = config_text_read(path, &text);
-    while (text.size > 0 &&
-           (text.data[text.size - 1] == '\n' || text.data[text.size - 1] == '\r')) {
-        text.size--;
+    bool is_one_line = text_only_line(buffer_slice(&text), &value);
+    while (value.size > 0 && value.data[value.size - 1] == '\r') {
+        value.size--;
     }
-    struct slice value = buffer_slice(&text);
     bool is_good = false;
     if (status < 0) {
         buffer_printf(error, "cannot read %.512s: %s", path, strerror(-status));
-    } else if (value.size == 0 || memchr(value.data, '\n', value.size) != NULL) {
+    } else if (!is_one_line || value.size == 0) {
         buffer_printf(error, "%.512s must hold the value on one line", path);
     } else {
-        is_good = config_assign(config, id, SOURCE_ENV, value, error);
+        is_good = file_value_assign(config, id, path, value, error);
     }
     buffer_free(&text);
     return is_good;

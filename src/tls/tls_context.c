@@ -4,6 +4,7 @@
 #include "tls/tls_context.h"
 
 #include "base/mem.h"
+#include "base/text_file.h"
 #include "tls/tls_certificate.h"
 
 #include <errno.h>
@@ -116,6 +117,15 @@ static int password_give(char *out, int size, int is_writing, void *owner)
     return (int)length;
 }
 
+static EVP_PKEY *key_read(const char *path, struct password *password)
+{
+    BIO *file = BIO_new_file(path, "r");
+    EVP_PKEY *key =
+        file != NULL ? PEM_read_bio_PrivateKey(file, NULL, password_give, password) : NULL;
+    BIO_free(file);
+    return key;
+}
+
 static bool key_load(struct tls_context *context, const struct tls_settings *settings,
                      struct buffer *error)
 {
@@ -124,10 +134,12 @@ static bool key_load(struct tls_context *context, const struct tls_settings *set
         return false;
     }
     struct password password = { .text = settings->key_password };
-    BIO *file = BIO_new_file(path, "r");
-    EVP_PKEY *key =
-        file != NULL ? PEM_read_bio_PrivateKey(file, NULL, password_give, &password) : NULL;
-    BIO_free(file);
+    EVP_PKEY *key = key_read(path, &password);
+    if (key == NULL && password_as_shown(password.text) != NULL) {
+        ERR_clear_error();
+        password.text = password_as_shown(password.text);
+        key = key_read(path, &password);
+    }
     if (key == NULL) {
         const char *locked =
             is_set(password.text) ? "the password of the key is wrong" : "the key needs a password";

@@ -6,6 +6,7 @@
 #include "base/duration.h"
 #include "base/mem.h"
 #include "base/text.h"
+#include "base/text_file.h"
 
 #include <poll.h>
 #include <signal.h>
@@ -370,7 +371,7 @@ static int prove(struct verify *verify)
     return verify_is_sound(verdict) && is_proved ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
-int verify_run(const struct cli *cli, int argc, char **argv)
+int verify_run(struct cli *cli, int argc, char **argv)
 {
     struct verify *verify = mem_zalloc(sizeof(*verify));
     uint64_t random[2] = { 0 };
@@ -393,6 +394,10 @@ int verify_run(const struct cli *cli, int argc, char **argv)
         buffer_append_byte(&verify->options.nodes, '\0');
         prng_init(&verify->prng, verify->options.seed);
         (void)snprintf(verify->run, sizeof(verify->run), "%016llx", (unsigned long long)random[1]);
+        /* A login finds out whether the password's byte order mark belongs to it. */
+        if (password_as_shown(cli->conn.password) != NULL && cli_conn_open(&cli->conn) == 0) {
+            cli_conn_close(&cli->conn);
+        }
         if (clients_open(verify)) {
             status = prove(verify);
         } else {

@@ -215,7 +215,7 @@ uint64_t verify_now_us(const struct verify *verify);
 /* Another client of these nodes; NULL: they are no list of addresses. */
 struct minidb *verify_open(const struct verify *verify, const char *nodes);
 /* minidb-cli verify ...: `argv` begins with that word.  Returns the exit status. */
-int verify_run(const struct cli *cli, int argc, char **argv);
+int verify_run(struct cli *cli, int argc, char **argv);
 
 /* ── verify_load.c ───────────────────────────────────────────────────────────────────────────── */
 

@@ -7,6 +7,7 @@
 #include "base/endian.h"
 #include "base/features.h"
 #include "base/mem.h"
+#include "base/text_file.h"
 #include "config/config.h"
 #include "control/cluster.h"
 #include "control/health/liveness.h"
@@ -138,12 +139,20 @@ static void ask_remove(struct admission *admission, uint32_t at)
     admission->asks[at] = admission->asks[--admission->asks_count];
 }
 
+/* One of the two may come from a file with a byte order mark. */
+static bool passwords_match(struct slice given, const char *own)
+{
+    struct slice shown = text_without_mark(slice_from(own));
+    return slice_equal(given, slice_from(own)) ||
+           (shown.size > 0 && slice_equal(text_without_mark(given), shown));
+}
+
 /* The cluster's, or the one that it is being changed to or from. */
 static bool password_is_good(const struct config *config, struct slice password)
 {
     bool has_second = config->requirepass_also[0] != '\0';
-    return slice_equal(password, slice_from(config->requirepass)) ||
-           (has_second && slice_equal(password, slice_from(config->requirepass_also)));
+    return passwords_match(password, config->requirepass) ||
+           (has_second && passwords_match(password, config->requirepass_also));
 }
 
 static void ask_take(struct cluster *cluster, uint64_t link, struct slice body)

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/text_file.h"
 #include "services/common/admin_args.h"
 
 /* Where the name stands, or would.  One with a zero in it is found nowhere. */
@@ -219,11 +220,10 @@ static bool line_read(struct reader *reader, struct slice line, struct buffer *w
 static bool text_read(struct reader *reader, struct slice text, const char *origin,
                       struct buffer *error)
 {
-    static const char mark[] = "\xEF\xBB\xBF"; /* of UTF-8, as some editors write it */
     struct buffer why = { 0 };
     struct acl_users *out = reader->users;
     *out = (struct acl_users){ .count = 0 };
-    size_t at = text.size >= 3 && memcmp(text.data, mark, 3) == 0 ? 3 : 0;
+    size_t at = text.size - text_without_mark(text).size;
     for (uint32_t number = 1; at < text.size; number++) {
         const char *end = memchr(text.data + at, '\n', text.size - at);
         size_t size = end != NULL ? (size_t)(end - text.data) - at : text.size - at;

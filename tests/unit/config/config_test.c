@@ -114,6 +114,18 @@ static enum config_outcome load_secret(struct config *config, struct buffer *err
     return outcome;
 }
 
+TEST(a_secret_keeps_its_byte_order_mark_and_gets_a_warning)
+{
+    struct config config;
+    struct buffer error = { 0 };
+    CHECK_EQ(load_secret(&config, &error, "\xEF\xBB\xBFsecret \r\n \r\n", "OTHER=1"), CONFIG_SERVE);
+    CHECK(strcmp(config.cluster_secret, "\xEF\xBB\xBFsecret ") == 0);
+    buffer_append_byte(&config.warnings, '\0');
+    CHECK(strstr(config.warnings.data, "counts as part of cluster-secret") != NULL);
+    config_deinit(&config);
+    buffer_free(&error);
+}
+
 TEST(a_variable_names_a_file_with_the_value)
 {
     static const char *const good[] = { "a b \"c\"", "a b \"c\"\n", "a b \"c\"\r\n" };
