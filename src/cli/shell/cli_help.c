@@ -29,6 +29,35 @@ static const struct builtin builtins[] = {
 
 static const size_t builtins_count = sizeof(builtins) / sizeof(builtins[0]);
 
+static bool is_among(struct slice word, const char *const *names, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (slice_equal_nocase(word, names[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* TS.INFO is such a command, but ts.internal and ts.example.com are not. */
+static bool is_module_command(struct slice word)
+{
+    static const char *const modules[] = { "_ft",    "ai",      "bf",         "cf",   "cl",
+                                           "cms",    "ft",      "graph",      "json", "rg",
+                                           "search", "tdigest", "timeseries", "topk", "ts" };
+    static const char *const domains[] = { "corp", "default", "home",        "internal",
+                                           "lan",  "local",   "localdomain", "localhost" };
+    const char *dot = memchr(word.data, '.', word.size);
+    if (dot == NULL) {
+        return false;
+    }
+    struct slice prefix = slice_make(word.data, (size_t)(dot - word.data));
+    struct slice rest = slice_make(dot + 1, word.size - prefix.size - 1);
+    return is_among(prefix, modules, ARRAY_COUNT(modules)) &&
+           memchr(rest.data, '.', rest.size) == NULL &&
+           !is_among(rest, domains, ARRAY_COUNT(domains));
+}
+
 bool cli_help_is_command(struct slice word)
 {
     for (size_t i = 0; i < builtins_count; i++) {
@@ -36,7 +65,7 @@ bool cli_help_is_command(struct slice word)
             return true;
         }
     }
-    return false;
+    return is_module_command(word);
 }
 
 /* ── the list ────────────────────────────────────────────────────────────────────────────────── */

@@ -42,5 +42,5 @@ bool cli_help_print(const struct cli_help *help, const struct slice *args, uint3
 const char *cli_help_candidate(const struct cli_help *help, struct slice typed, uint32_t at);
 /* Prints the names of the built-in commands, one a line: "SET", "CONFIG GET". */
 void cli_help_list(FILE *to);
-/* True when a built-in command has this name (one word). */
+/* True when a built-in command has this name (one word), or one of Redis's modules may have it. */
 bool cli_help_is_command(struct slice word);

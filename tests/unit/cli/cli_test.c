@@ -3,6 +3,7 @@
  */
 #include "base/compiler.h"
 #include "base/prng.h"
+#include "cli/shell/cli_help.h"
 #include "cli/shell/cli_line.h"
 #include "cli/shell/cli_print.h"
 #include "test.h"
@@ -262,6 +263,21 @@ TEST(lines)
         CHECK(cli_args_split(&args, slice_from(open[i])) && !cli_is_secret(&args));
     }
     cli_args_free(&args);
+}
+
+TEST(the_commands_of_modules_are_no_hosts)
+{
+    static const char *const commands[] = { "TS.INFO",  "cf.add",    "Topk.List",
+                                            "FT._LIST", "JSON.GETT", "GET" };
+    static const char *const hosts[] = { "ts",      "ts.internal", "search.example.com",
+                                         "db.info", "tsdb.info",   ".info",
+                                         "" };
+    for (size_t i = 0; i < ARRAY_COUNT(commands); i++) {
+        CHECK(cli_help_is_command(slice_from(commands[i])));
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(hosts); i++) {
+        CHECK(!cli_help_is_command(slice_from(hosts[i])));
+    }
 }
 
 TEST_MAIN
