@@ -3,6 +3,7 @@
  *
  *   /survey.json   stop      {id: why it must not stop now, in lines; "": it may}
  *                  options   {name: {id: value}} of those that differ and should not
+ *                  figures   {id: {name: number or null}} (services/admin/report_figures.h)
  *
  * A request gets the result of the last round, or null if that is old, and begins the next one.
  * Rounds are PAUSE_MS apart however many look, and there are none while nobody does.
@@ -15,6 +16,7 @@
 #include "io/io.h"
 #include "node/node.h"
 #include "replication/consensus.h"
+#include "services/admin/report_figures.h"
 #include "services/admin/stop_rule.h"
 
 enum { PAUSE_MS = 1000, FRESH_MS = 10000 };
@@ -56,8 +58,9 @@ static void report_take(struct answer_taker *taker, struct slice resp)
     }
 }
 
-static void round_begin(struct survey *survey, struct cluster *cluster)
+static void round_begin(struct survey *survey, struct node *node)
 {
+    struct cluster *cluster = &node->cluster;
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         const struct member *member = &cluster->members.items[i];
         if (member->state == MEMBER_LEFT) {
@@ -68,6 +71,9 @@ static void round_begin(struct survey *survey, struct cluster *cluster)
         memcpy(asked->id, member->id, sizeof(asked->id));
         asked->is_awaited = true;
         self_report_ask(cluster, member->number, &asked->taker);
+        if (member->number == cluster->consensus->options.node) {
+            report_figures_write(&node->host, &asked->report);
+        }
     }
 }
 
@@ -136,6 +142,16 @@ static void options_write(const struct survey *survey, struct reply *reply)
     }
 }
 
+static void figures_write(const struct survey *survey, struct reply *reply)
+{
+    reply_text(reply, "figures");
+    reply_map(reply, survey->count);
+    for (uint32_t i = 0; i < survey->count; i++) {
+        reply_text(reply, survey->members[i].id);
+        report_figures_reply(buffer_slice(&survey->members[i].report), reply);
+    }
+}
+
 static bool is_complete(const struct survey *survey)
 {
     for (uint32_t i = 0; i < survey->count; i++) {
@@ -152,7 +168,8 @@ static void round_end(struct survey *survey)
     survey->result.size = 0;
     survey->result_ms = survey->begun_ms;
     reply_begin(&reply, PROTOCOL_JSON, &survey->result, slice_make(NULL, 0));
-    reply_map(&reply, 2);
+    reply_map(&reply, 3);
+    figures_write(survey, &reply);
     stop_write(survey, &reply);
     options_write(survey, &reply);
     reply_end(&reply);
@@ -173,7 +190,7 @@ void monitor_survey_write(struct node *node, struct buffer *out)
     }
     if (survey->count == 0 && now_ms >= survey->begun_ms + PAUSE_MS) {
         survey->begun_ms = now_ms;
-        round_begin(survey, &node->cluster);
+        round_begin(survey, node);
     }
     if (survey->result.size > 0 && now_ms < survey->result_ms + FRESH_MS) {
         buffer_append_slice(out, buffer_slice(&survey->result));

@@ -64,6 +64,8 @@ def document(count, trouble=False, asked=0, partitions=256, seed=1):
         "slow": [{"command": name, "microseconds": took, "part": part, "time": now_ms // 1000 - ago}
                  for name, took, part, ago in (("keys", 184_000, "run", 40),
                                                ("mget", 31_000, "forward", 700))],
+        "commands": {"keys": [1, 900_000], "get": [18_000 * asked, 9000 * asked],
+                     "evalsha": [900 * asked, 27_000 * asked]},
         "spanning": [{"prefix": "cache:*", "requests": 81000, "setting": "independent"}],
         "contended": [{"key": "stock:4711", "waits": 5200}, {"key": "bull:mail:id", "waits": 90}],
         "figures": {
@@ -107,7 +109,14 @@ def survey(status):
     dead = [node["id"] for node in status["nodes"] if node["state"] == "DEAD"]
     why = f"no leader answers for 2 of 256 partitions\n{dead[0]} does not answer\n" if dead else ""
     syncs = {**dict.fromkeys(names, "always"), names[0]: "everysec"}
-    return {"stop": dict.fromkeys(names, why), "options": {"appendfsync": syncs} if dead else {}}
+    ms = status["time_ms"] % 10**9
+    figures = {name: {"time_ms": ms, "cpu_microseconds": ms * (600 if at == 0 else 200),
+                      "hits": 9 * ms, "misses": 10**6 + ms,
+                      "disk_free_bytes": 40 << (20 if at == 1 and dead else 30),
+                      "backup_age_seconds": {0: 90_000, 1: 12}.get(at)}
+               for at, name in enumerate(names)}
+    return {"stop": dict.fromkeys(names, why), "options": {"appendfsync": syncs} if dead else {},
+            "figures": figures | {name: dict.fromkeys(figures[name]) for name in dead}}
 
 
 def history(status):

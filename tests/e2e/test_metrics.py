@@ -327,6 +327,7 @@ class Page(harness.TestCase):
         self.assertIn("books ready 1 0 0", text)
         self.assertIn("All 256 partitions are served", text)
         self.assertIn("as lonely sees it", text)
+        self.assertRegex(text, "no known backup .* Busiest commands .* HSET 1 ")
         self.assertIn("lonely leads 256", text)
         self.assertNotIn("max-data", text)
 
@@ -344,6 +345,9 @@ class Page(harness.TestCase):
             self.assertRegex(text, "Must not stop now .* no leader answers for 2 of 256")
             self.assertRegex(text, r"appendfsync everysec on \S+ always on (n2 and n3|49 nodes)")
             self.assertIn("now, and the last 1 h", text)
+            self.assertRegex(text, r"60 % of a CPU core, most on \S+1 90.0 % hit rate 12 s since "
+                             r"the last backup 40 MiB free disk, least on \S+2 ")
+            self.assertIn("share of time EVALSHA 450 30 µs 75 % GET 9000 500 ns 25 %", text)
             self.assertIn("1.50 of 4 processors", text)
             self.assertIn("59 % of 32 GiB max-data 4.0 GiB of data in memory 15 GiB on disk only "
                           "97.5 % hit rate in memory 140 µs a read, at 300/s 900 MiB unsaved", text)
@@ -357,6 +361,27 @@ class Page(harness.TestCase):
         table = text[text.index("those in trouble first"):]
         rows = [table.index(f" {name} ") for name in ("eu-b-02", "eu-c-198", "eu-a-01")]
         self.assertEqual(rows, sorted(rows))
+
+
+class Survey(harness.TestCase):
+    def test_a_node_has_the_figures_of_the_others(self):
+        nodes, port = cluster.Cluster(2), harness.free_port()
+        nodes[1].options = ["--metrics-port", str(port)]
+        self.enterContext(nodes)
+        for words in ("SET", "k", "v"), ("GET", "k"), ("GET", "k"), ("GET", "none"):
+            nodes[0].command(*words)
+        subprocess.run([harness.MINIDB_CLI, "-p", str(nodes[0].port), "backup",
+                        f"{nodes.directory}/backup"], capture_output=True, check=True)
+
+        def survey():
+            return json.loads(get(port, "/survey.json")[2])["data"]
+        cluster.await_true("a round has ended", lambda: survey() is not None)
+        other, own = (survey()["figures"][name] for name in ("n1", "n2"))
+        self.assertEqual((other["hits"], other["misses"]), (2, 1))
+        self.assertGreaterEqual(other["backup_age_seconds"], 0)
+        self.assertIsNone(own["backup_age_seconds"])
+        for figures in other, own:
+            self.assertGreater(min(figures["cpu_microseconds"], figures["disk_free_bytes"]), 0)
 
 
 class Readiness(harness.TestCase):

@@ -7,6 +7,7 @@
  */
 #include "base/text.h"
 #include "services/admin/admin.h"
+#include "services/admin/report_figures.h"
 #include "storage/kv/whole_size.h"
 
 #include <stdio.h>
@@ -60,6 +61,7 @@ void cluster_report_command(struct command_ctx *ctx)
 {
     struct buffer report = { 0 };
     ctx->host->view->report(ctx->host->cluster, &report);
+    report_figures_write(ctx->host, &report);
     reply_bulk(ctx->reply, buffer_slice(&report));
     buffer_free(&report);
 }

@@ -214,6 +214,17 @@ bool report_option(struct slice report, const char *name, struct slice *out_valu
     return false;
 }
 
+struct slice report_figure(struct slice report, const char *name)
+{
+    struct slice rest;
+    while (line_next(&report, "figure", &rest)) {
+        if (slice_equal_nocase(take(&rest, ' '), name)) {
+            return take(&rest, ' ');
+        }
+    }
+    return slice_from("");
+}
+
 /* ── the verdict ─────────────────────────────────────────────────────────────────────────────── */
 
 enum outcome { OUTCOME_LEADERLESS, OUTCOME_KEPT, OUTCOME_LOST };

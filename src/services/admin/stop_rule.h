@@ -20,6 +20,7 @@
  *   ROLE NODE [OBJECTION]     a member of that group: voter, incoming, outgoing or learner; or
  *                             unsure, of which an earlier release does not tell how it votes
  *   option NAME VALUE         an option that should be the same on all nodes
+ *   figure NAME NUMBER        a figure for the status page, or -1 (report_figures.h)
  *
  * An objection continues a sentence that begins with the node's name.
  *
@@ -49,3 +50,5 @@ void stop_notes_write(const struct stop_facts *facts, struct buffer *out);
 bool report_is_building(struct slice report, uint32_t first, uint32_t width, uint64_t newest_id);
 /* False: the report does not have this option. */
 MUST_USE bool report_option(struct slice report, const char *name, struct slice *out_value);
+/* Returns the digits of this figure, or nothing. */
+struct slice report_figure(struct slice report, const char *name);

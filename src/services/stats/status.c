@@ -10,6 +10,7 @@
  *              first ones: moving_partitions says how many are on their way, waiting_partitions who
  *              waits, and waiting_for why
  *   slow       [{command, microseconds, part: its longest, groups, time}], newest first
+ *   commands   {name: [calls, microseconds]} of those that have run
  *   contended  [{key, waits}]; null without metrics-name-keys
  *   and figures of their own
  */
@@ -126,6 +127,24 @@ static void slow_write(struct reply *reply, const struct slowlog *log)
     }
 }
 
+static void commands_write(struct reply *reply, const struct command_stats *all)
+{
+    uint32_t count = 0;
+    for (uint32_t id = 0; id < command_rows(); id++) {
+        count += all[id].calls > 0;
+    }
+    reply_text(reply, "commands");
+    reply_map(reply, count);
+    for (uint32_t id = 0; id < command_rows(); id++) {
+        if (all[id].calls > 0) {
+            reply_text(reply, command_at(id)->full_name);
+            reply_array(reply, 2);
+            reply_integer(reply, (int64_t)all[id].calls);
+            reply_integer(reply, (int64_t)(all[id].nanoseconds / 1000));
+        }
+    }
+}
+
 static void contended_write(struct reply *reply, const struct host_facts *facts)
 {
     reply_text(reply, "contended");
@@ -213,7 +232,7 @@ void status_write(struct host *host, const char *trouble, struct buffer *out)
     struct host_facts facts = host_facts(host, FACTS_ALL);
     struct reply reply;
     reply_begin(&reply, PROTOCOL_JSON, out, slice_make(NULL, 0));
-    reply_map(&reply, 18);
+    reply_map(&reply, 19);
     reply_field_text(&reply, "node", facts.node_id);
     reply_field_text(&reply, "version", facts.version);
     reply_field_text(&reply, "cluster_version", version_name(host->keyspace->cluster_version).text);
@@ -230,6 +249,7 @@ void status_write(struct host *host, const char *trouble, struct buffer *out)
     partitions_write(&reply, host);
     moves_write(&reply, host);
     slow_write(&reply, &host->meter->slowlog);
+    commands_write(&reply, host->meter->commands);
     contended_write(&reply, &facts);
     reply_text(&reply, "spanning");
     if (facts.metrics_name_keys) {

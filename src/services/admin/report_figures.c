@@ -1,0 +1,53 @@
+/*
+ * report_figures.c — see report_figures.h.
+ */
+#include "services/admin/report_figures.h"
+
+#include "base/text.h"
+#include "services/admin/stop_rule.h"
+#include "services/host/host.h"
+
+#include <inttypes.h>
+
+enum figure { TIME, CPU, HITS, MISSES, DISK_FREE, BACKUP_AGE, FIGURES };
+
+static const char *const names[FIGURES] = {
+    [TIME] = "time_ms",  [CPU] = "cpu_microseconds",      [HITS] = "hits",
+    [MISSES] = "misses", [DISK_FREE] = "disk_free_bytes", [BACKUP_AGE] = "backup_age_seconds",
+};
+
+void report_figures_write(struct host *host, struct buffer *out)
+{
+    struct host_facts facts = host_facts(host, FACTS_USAGE);
+    /* A file system that hangs is not asked, or the node's loop could hang with it. */
+    struct host_checkup checkup = { .disk_free_bytes = -1, .backup_age_s = -1 };
+    if (!facts.disk_stalled) {
+        checkup = host_facts(host, FACTS_CHECKUP).checkup;
+    }
+    const int64_t values[FIGURES] = {
+        [TIME] = (int64_t)facts.now_ms,
+        [CPU] = (int64_t)(facts.cpu_user_us + facts.cpu_system_us),
+        [HITS] = (int64_t)facts.hits,
+        [MISSES] = (int64_t)facts.misses,
+        [DISK_FREE] = checkup.disk_free_bytes,
+        [BACKUP_AGE] = checkup.backup_age_s,
+    };
+    /* The width is fixed, so that the real CPU time cannot change the course of a simulation. */
+    for (enum figure at = 0; at < FIGURES; at++) {
+        buffer_printf(out, "figure %s %-16" PRId64 "\n", names[at], values[at]);
+    }
+}
+
+void report_figures_reply(struct slice report, struct reply *reply)
+{
+    reply_map(reply, FIGURES);
+    for (enum figure at = 0; at < FIGURES; at++) {
+        int64_t value = 0;
+        reply_text(reply, names[at]);
+        if (text_to_i64(report_figure(report, names[at]), &value) && value >= 0) {
+            reply_integer(reply, value);
+        } else {
+            reply_null(reply);
+        }
+    }
+}
