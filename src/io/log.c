@@ -14,7 +14,6 @@
 #include "base/text.h"
 #include "io/journal.h"
 #include "io/linux/io_spawn.h"
-#include "io/log_last.h"
 #include "io/log_recent.h"
 #include "io/log_repeats.h"
 

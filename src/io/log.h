@@ -113,6 +113,8 @@ bool log_flush(struct log *log, uint32_t timeout_ms);
  * end, whatever state it is in.  Safe in a signal handler.  Waits at most half a second for lines
  * that stand before it. */
 void log_last_words(struct log *log, const char *event, const char *text);
+/* This does the same with any fields, which end with LOG_END. */
+void log_last_line(struct log *log, const char *event, const struct log_field *fields);
 
 /* `fields` ends with LOG_END.  NULL as the log is allowed: nothing is written. */
 void log_write(struct log *log, enum log_level level, const char *event,

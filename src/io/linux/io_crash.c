@@ -10,7 +10,7 @@
 #include "base/version.h"
 #include "io/linux/io_spawn.h"
 #include "io/linux/io_stack.h"
-#include "io/log_last.h"
+#include "io/log.h"
 
 #include <stdatomic.h>
 #include <unistd.h>
