@@ -197,6 +197,9 @@ static void restart_later(struct sim_machine *machine)
 {
     struct sim *sim = machine->sim;
     machine->restart_ns = sim_now(sim) + sim_draw_ns(sim, sim->plan.restart_mean_ms * SIM_MS);
+    if (machine->went_back) { /* It has to meet its witnesses before the next fault (sim_back.c). */
+        machine->restart_ns = sim_now(sim) + 100 * SIM_MS;
+    }
 }
 
 /* The process is dead; its state goes. */
