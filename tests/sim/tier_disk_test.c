@@ -356,6 +356,20 @@ TEST(reads_go_from_a_slow_follower_to_the_leader)
     end_well(&nodes);
 }
 
+TEST(a_leader_whose_read_hangs_hands_over)
+{
+    struct several nodes = tiered(14, 3);
+    CHECK(replies(nodes.leader, "SET a ant", "+OK"));
+    cool_all(&nodes);
+    wait_ms(&nodes, 5000);
+    CHECK(replies(nodes.leader, "FAULT DISK DELAY 20000", "+OK"));
+    begin_saying(nodes.first, "EVAL \"return redis.call('APPEND', KEYS[1], 's')\" 1 a");
+    CHECK(begins(heard(nodes.first, 2500), ":4\r\n"));
+    CHECK(replies(nodes.leader, "FAULT DISK DELAY 0", "+OK"));
+    wait_ms(&nodes, 2000);
+    end_well(&nodes);
+}
+
 TEST(transactions_pass_a_request_that_waits_for_the_disk)
 {
     struct several nodes = TIERED(12, 4, "groups", "16");

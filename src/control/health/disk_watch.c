@@ -4,6 +4,8 @@
 #include "control/health/disk_watch.h"
 
 #include "base/assert.h"
+#include "base/mutant.h"
+#include "base/order.h"
 #include "config/config.h"
 #include "control/cluster.h"
 #include "control/health/liveness.h"
@@ -19,6 +21,8 @@ enum {
     EVERYSEC_MS = 1000,  /* a log that is synced each second may be so much behind */
     WELL_FULL_MS = 2000, /* there has been room for so long */
     WELL_STALLED_MS = 10000, /* a disk that stood still is likely to do so again */
+    /* A larger read may take long on a healthy disk. */
+    WATCHED_READ_BYTES_MAX = 1 << 20,
 };
 
 const char *disk_state_name(enum disk_state state)
@@ -49,12 +53,35 @@ static uint64_t waited_ms(struct cluster *cluster)
     return now_ms > disk->moved_ms ? now_ms - disk->moved_ms : 0;
 }
 
+/* The same for the oldest read of a cold value.  Entries that need it are not applied meanwhile, so
+ * the log may have nothing to write. */
+static uint64_t read_waited_ms(struct cluster *cluster)
+{
+    struct disk_watch *disk = &cluster->disk;
+    const struct tier *tier = cluster->shard->tier;
+    uint64_t now_ns = io_clock_ns(cluster->io), began_ns = now_ns;
+    for (uint32_t i = 0; tier != NULL && i < tier->reads.count; i++) {
+        const struct cold_read *read = tier->reads.slots[i].read;
+        if (!cold_read_is_done(read) && cold_read_bytes(read) <= WATCHED_READ_BYTES_MAX) {
+            began_ns = min_u64(began_ns, cold_read_began_ns(read));
+        }
+    }
+    if (began_ns != disk->read_began_ns) {
+        disk->read_began_ns = began_ns;
+        disk->read_busy_ms = disk->busy_ms;
+    }
+    disk->busy_ms = cluster->consensus->timing.busy_ms;
+    uint64_t age_ms = MUTANT(MUT_STALLED_READ_UNWATCHED) ? 0 : (now_ns - began_ns) / 1000000;
+    return age_ms - min_u64(age_ms, disk->busy_ms - disk->read_busy_ms);
+}
+
 static void state_log(const struct cluster *cluster, enum disk_state before, uint64_t for_ms)
 {
     enum disk_state state = cluster->disk.state;
     if (state == DISK_STALLED) {
         log_event(cluster->log, LOG_ERROR, "disk_stalled", LOG_U64("ms", for_ms),
-                  LOG_STR("meaning", "writes to the log do not come back: others lead instead"));
+                  LOG_STR("meaning",
+                          "writes to the log, or reads, do not come back: others lead instead"));
     } else if (before == DISK_STALLED) {
         log_event(cluster->log, LOG_INFO, "disk_moves");
     } /* that it is full the node says by itself */
@@ -81,7 +108,7 @@ void disk_watch_step(struct cluster *cluster)
 {
     struct disk_watch *disk = &cluster->disk;
     uint64_t now_ms = cluster->consensus->now_ms;
-    uint64_t for_ms = waited_ms(cluster);
+    uint64_t for_ms = max_u64(waited_ms(cluster), read_waited_ms(cluster));
     enum disk_state before = disk->state;
     if (for_ms >= stall_ms(cluster)) {
         disk->state = DISK_STALLED;

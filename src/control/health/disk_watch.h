@@ -23,7 +23,7 @@ struct cluster;
 enum disk_state {
     DISK_OK,
     DISK_FULL,
-    DISK_STALLED, /* what was written has not come back for some election timeouts */
+    DISK_STALLED, /* a write or read has not come back for some election timeouts */
     DISK_STATES,
 };
 
@@ -32,6 +32,10 @@ struct disk_watch {
     uint64_t durable;  /* the log was up to here when it was looked at last ... */
     uint64_t moved_ms; /* ... and since then */
     uint64_t well_ms;  /* it counts as well again from then on */
+    /* The oldest read of a cold value began at this time. */
+    uint64_t read_began_ns;
+    /* Long commands had taken so much time at the last look, and at the one before that read. */
+    uint64_t busy_ms, read_busy_ms;
 };
 
 /* "OK", "FULL", "STALLED" */
