@@ -128,7 +128,7 @@ static void markdown_append(struct buffer *out, const char *text)
     }
 }
 
-/* A node changes these defaults when it becomes a member (control/loop/lifecycle.c). */
+/* A node changes these defaults when it becomes a member (control/cluster.c, lifecycle.c). */
 static const char *member_default(const struct config_option *option)
 {
     if (option == config_option_at(CONFIG_ID_appendfsync)) {

@@ -2,7 +2,7 @@
  * hellos.h — what each other member has last said of itself on a link.
  *
  * The list of members changes only by consensus, which needs links.  So a member's own HELLO is the
- * first source of its address, and the only one of its release and its further ports.
+ * first source of its address, and the only one of its further ports.
  */
 #pragma once
 

@@ -21,8 +21,6 @@ enum {
     EVERYSEC_MS = 1000,  /* a log that is synced each second may be so much behind */
     WELL_FULL_MS = 2000, /* there has been room for so long */
     WELL_STALLED_MS = 10000, /* a disk that stood still is likely to do so again */
-    /* A larger read may take long on a healthy disk. */
-    WATCHED_READ_BYTES_MAX = 1 << 20,
 };
 
 const char *disk_state_name(enum disk_state state)
@@ -62,7 +60,7 @@ static uint64_t read_waited_ms(struct cluster *cluster)
     uint64_t now_ns = io_clock_ns(cluster->io), began_ns = now_ns;
     for (uint32_t i = 0; tier != NULL && i < tier->reads.count; i++) {
         const struct cold_read *read = tier->reads.slots[i].read;
-        if (!cold_read_is_done(read) && cold_read_bytes(read) <= WATCHED_READ_BYTES_MAX) {
+        if (!cold_read_is_done(read)) {
             began_ns = min_u64(began_ns, cold_read_began_ns(read));
         }
     }

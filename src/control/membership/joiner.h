@@ -3,7 +3,7 @@
  *
  * As with CockroachDB's --join, and unlike etcd's `member add`, the new node asks by itself.  It
  * dials its seeds in turn, and the leader of the meta group commits it to the list of members.  It
- * has no data and no vote then: each group adds it later, first as a learner (moves/rebalance.h).
+ * has no data and no vote then: its groups add it later, first as a learner (moves/rebalance.h).
  *
  *   newcomer                         any member (admission.h)
  *   JOIN_ASK      ───────────────>   proposes MEMBER_ADD, if it leads the meta group

@@ -14,6 +14,8 @@
  *   - No replica skips LEARNER, or moves away from the role that the placement gives it.
  *   - Only a node that is alive becomes a learner, and only one that has also caught up a voter.
  *   - If the voters change, a majority of the new ones is alive and has caught up.
+ *
+ * A recovery from a lost majority is not bound by them (recovery/quorum_loss.h).
  */
 #pragma once
 

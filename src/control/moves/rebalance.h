@@ -6,11 +6,13 @@
  *
  *   SETTLED ──> QUEUED ──> COPYING ──> INDEXING ──> SWITCHING ──> SETTLED
  *
- *   QUEUED      Other groups use up the budget of bytes on their way.
+ *   QUEUED      Other groups use up the budget of bytes on their way, or the step has to wait
+ *               for another change, as the meta group's only vote does for the data.
  *   COPYING     The new nodes are learners, and fetch snapshots and the log.
  *   INDEXING    They build their search indexes (index_wait.h).
- *   SWITCHING   A leader that is to lose its vote transfers leadership.  The replicas are compared,
- *               and then one joint consensus promotes the learners and removes the old voters.
+ *   SWITCHING   A leader that is to lose its vote hands over, if another voter stays.  The
+ *               replicas are compared, and then one joint consensus promotes the learners and
+ *               removes the old voters.
  *   LEAVING     A learner that is no longer wanted is removed, or a voter whose disk was replaced.
  *   ABSENT      The move waits for a new node that does not answer.
  *   UNSAFE      It waits because the new voters lack a sound majority, or replicas disagree.

@@ -51,7 +51,7 @@ enum regrouping_state {
 
 /* All zero at first. */
 struct regrouping {
-    /* The other fields describe this attempt, the latest that the node has seen under way. */
+    /* The fields up to `index` describe this attempt, the latest that the node has seen. */
     uint64_t attempt;
     enum regrouping_state state;
     /* The node heard of the attempt at this time. */
