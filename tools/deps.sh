@@ -7,7 +7,8 @@
 #   install, deb           what writes manual pages, and packages
 #   test                   Redis, and its clients for C, Python and Node.js
 #   test-all               also linters, sanitizers, job queues, compilers for musl and arm64
-#   ci                     also what tests are skipped without: promtool, chromium, Go, newer peers
+#   ci                     also what tests are skipped without: promtool, chromium, Go, newer peers,
+#                          and the frameworks of the guides
 #   containers, bench      for `make test-containers` and `make bench`
 #   arm64                  to build for arm64 on another machine
 #
@@ -51,7 +52,8 @@ rest_packages="clang clang-format clang-tidy flake8 mypy python3-typeshed shellc
                python3-django-redis python3-channels-redis python3-limits
                php-cli php-redis php-illuminate-queue php-illuminate-redis php-illuminate-events
                php-predis python3-celery python3-rq ruby-sidekiq redis-redisearch rclone"
-ci_packages="golang-gopkg-redis.v5-dev"
+ci_packages="golang-gopkg-redis.v5-dev ruby-railties ruby-activejob php-laravel-framework haproxy
+             curl"
 container_packages="buildah mmdebstrap etcd-server openssl rclone $sandbox_packages"
 bench_packages="redis-server redis-tools libhiredis-dev python3 etcd-server
                 python3-numpy python3-hnswlib python3-faiss redis-redisearch"
@@ -62,7 +64,7 @@ ci_commands="promtool:prometheus chromium:chromium go:golang-go"
 peers="valkey:valkey-server=9.1 redis:redis-server=8.8 rclone:rclone=1.73
        actionlint:actionlint=1.7"
 # Servers that Debian starts when their package is installed.  Ours is not to have them running.
-services="redis-server:redis-server etcd-server:etcd prometheus:prometheus"
+services="redis-server:redis-server etcd-server:etcd prometheus:prometheus haproxy:haproxy"
 
 say() { echo "deps: $*" >&2; }
 

@@ -117,7 +117,7 @@ SIMULATED = names("""transfer consensus raft_random placement many zone pieces t
                   suffix="_test")
 # Not with asan.  Long, and about time and other people's clients rather than about memory:
 LONG = names("""elastic elastic_clients gossip hosts install verify moving client_modes linking
-                drill""", "test_")
+                drill guides""", "test_")
 # Long, and about what runs with asan elsewhere: `sim asan` has members come and go and asks all
 # nodes for KEYS and SCAN, its disks go back; `unit asan` asks for the map of slots:
 ELSEWHERE = names("hosting membership keyspace slot_port copies", "test_")
@@ -133,7 +133,7 @@ LONGEST = ("cluster_sim", "workload_sim", "txn_test", "many_test", "zone_test", 
            "crash_sim", "mixed", "run_spec",
            *names("""upgrade released demand linking slot_port membership copies keyspace flow
                      install applications moving cache cluster archive safe_to_stop sources
-                     elastic_clients build groups pubsub durability tier""", "test_"))
+                     elastic_clients build groups pubsub durability tier guides""", "test_"))
 
 
 def seeds(count):

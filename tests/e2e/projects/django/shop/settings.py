@@ -1,0 +1,2 @@
+"""An empty Django project, to which test_guides.py adds the settings of the guide."""
+SECRET_KEY = "unused"
