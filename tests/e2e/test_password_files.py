@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Password files as editors write them: with a byte order mark, or with blank lines at the end."""
 
+import hashlib
 import os
 import tempfile
 from pathlib import Path
@@ -39,6 +40,13 @@ class Marked(harness.TestCase):
         self.assertIn(b"WRONGPASS", server.command("AUTH", "other", "one"))
         run(server.port, "-a", "one", "ACL", "SETUSER", "default", "resetpass", ">new")
         self.assertEqual(self.admitted(server), [])
+
+    def test_the_shown_form_is_listed_and_can_be_removed(self):
+        server = self.server(REQUIREPASS="one")
+        self.assertIn(hashlib.sha256(b"one").hexdigest(),
+                      run(server.port, "-a", "one", "ACL", "LIST")[1])
+        run(server.port, "-a", "one", "ACL", "SETUSER", "default", ">two", "<one")
+        self.assertEqual(self.admitted(server), ["two"])
 
     def test_a_mark_alone_is_not_the_empty_password(self):
         server = self.server(REQUIREPASS="")

@@ -6,7 +6,6 @@
 #include "base/assert.h"
 #include "base/hmac.h"
 #include "base/mem.h"
-#include "base/text_file.h"
 #include "network/server/server.h"
 #include "services/acl/audit_log.h"
 #include "services/acl/check.h"
@@ -189,32 +188,6 @@ static bool password_is_right(const struct acl *acl, const struct acl_user *user
     return is_right;
 }
 
-/* An option that begins with a byte order mark is also right without it, for as long as the option
- * itself is. */
-static bool is_option_as_shown(const struct acl *acl, const char *option,
-                               const char given[ACL_HASH_DIGITS])
-{
-    const char *shown = password_as_shown(option);
-    if (shown == NULL) {
-        return false;
-    }
-    char shown_hash[ACL_HASH_DIGITS];
-    char option_hash[ACL_HASH_DIGITS];
-    acl_password_hash(slice_from(shown), shown_hash);
-    acl_password_hash(slice_from(option), option_hash);
-    return hmac_is_equal(given, shown_hash, ACL_HASH_DIGITS) &&
-           acl_words_find(&acl->users.revoked, slice_make(given, ACL_HASH_DIGITS)) == NULL &&
-           password_is_right(acl, acl->default_user, option_hash);
-}
-
-static bool login_is_right(const struct acl *acl, const struct acl_user *user,
-                           const char given[ACL_HASH_DIGITS])
-{
-    return password_is_right(acl, user, given) ||
-           (user == acl->default_user && (is_option_as_shown(acl, acl->password, given) ||
-                                          is_option_as_shown(acl, acl->password_also, given)));
-}
-
 bool acl_log_in_named(struct host *host, struct conn *conn, struct slice name)
 {
     const struct acl_user *user = acl_users_find(&host->acl->users, name);
@@ -236,7 +209,7 @@ bool acl_log_in(struct host *host, struct conn *conn, struct slice name, struct 
     char given[ACL_HASH_DIGITS];
     acl_password_hash(password, given);
     const struct acl_user *user = acl_users_find(&host->acl->users, name);
-    bool is_in = user != NULL && login_is_right(host->acl, user, given) &&
+    bool is_in = user != NULL && password_is_right(host->acl, user, given) &&
                  acl_log_in_named(host, conn, name);
     acl_logins_note(&host->acl->logins, conn_info(conn)->address, name, is_in, now_ms);
     if (!is_in) {

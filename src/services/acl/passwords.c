@@ -3,6 +3,7 @@
  */
 #include "services/acl/passwords.h"
 
+#include "base/text_file.h"
 #include "services/acl/acl.h"
 
 static struct slice hash_text(const char hash[ACL_HASH_DIGITS])
@@ -26,9 +27,17 @@ uint32_t acl_option_hashes(const struct acl *acl, char out[ACL_OPTIONS][ACL_HASH
 {
     struct slice options[] = { option_text(acl->password), option_text(acl->password_also) };
     uint32_t count = 0;
-    for (uint32_t i = 0; i < ACL_OPTIONS && options[i].size > 0; i++) {
+    for (uint32_t i = 0; i < ARRAY_COUNT(options) && options[i].size > 0; i++) {
         acl_password_hash(options[i], out[count]);
-        count += !is_revoked(acl, hash_text(out[count]));
+        const char *shown = password_as_shown(options[i].data);
+        uint32_t last = count + (shown != NULL);
+        if (shown != NULL) {
+            acl_password_hash(slice_from(shown), out[last]);
+        }
+        /* To revoke either form revokes both. */
+        if (!is_revoked(acl, hash_text(out[count])) && !is_revoked(acl, hash_text(out[last]))) {
+            count = last + 1;
+        }
     }
     return count;
 }

@@ -18,7 +18,8 @@
 struct command_ctx;
 struct acl;
 
-enum { ACL_OPTIONS = 2 }; /* requirepass and requirepass-also */
+/* Each of requirepass and requirepass-also has a second form if it has a byte order mark. */
+enum { ACL_OPTIONS = 4 };
 
 /* The hashes of the options that are set and not revoked; returns how many there are. */
 uint32_t acl_option_hashes(const struct acl *acl, char out[ACL_OPTIONS][ACL_HASH_DIGITS]);
