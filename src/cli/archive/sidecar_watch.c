@@ -157,7 +157,7 @@ static void changes_put(struct sidecar_watch *watch, struct buffer *notes)
     change_put(watch, USERS, notes);
     change_put(watch, SETTINGS, notes);
     if ((watch->refused & ~watch->optional) == 0 && cli_trouble_end(&watch->trouble)) {
-        (void)fprintf(stderr, "minidb-cli: changes of users and settings are recorded again\n");
+        (void)fprintf(stderr, "changes of users and settings are recorded again\n");
     }
 }
 

@@ -83,7 +83,6 @@ void panic_tell(const char *what)
 /* The first signal comes again as this returns. */
 static void on_signal(int number, siginfo_t *details, void *context)
 {
-    (void)details;
     crash_enter();
     crash.first_signal = crash.first_signal != 0 ? crash.first_signal : number;
     crash_log(strsignal(number), context);
@@ -91,6 +90,9 @@ static void on_signal(int number, siginfo_t *details, void *context)
         (void)signal(io_fatal_signals[i], SIG_DFL);
     }
     crash.last_act();
+    if (getpid() == 1 && details->si_code <= 0) { /* The kernel would drop the raised signal. */
+        _exit(128 + crash.first_signal);
+    }
     sigset_t all;
     (void)sigfillset(&all);
     (void)pthread_sigmask(SIG_BLOCK, &all, NULL);

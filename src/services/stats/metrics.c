@@ -120,7 +120,7 @@ static const struct row rows[] = {
 
     FACT(rate_refused, "rate_limited_requests_total", "counter", 1, "Requests over a limit."),
     FACT(disk_full, "disk_full", "gauge", 1, "1: the disk is full, and writes are refused."),
-    FACT(disk_stalled, "disk_stalled", "gauge", 1, "1: writes to the log do not come back."),
+    FACT(disk_stalled, "disk_stalled", "gauge", 1, "1: writes to the log, or reads, hang."),
     FACT(faults, "faults", "gauge", 1, "Things that go wrong on purpose right now (FAULT)."),
     FACT(aof_disk_bytes, "log_disk_bytes", "gauge", 1, "Disk space of the log."),
     FACT(aof_log_bytes, "log_bytes", "gauge", 1, "Log since the last snapshot."),
