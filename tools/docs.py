@@ -79,11 +79,13 @@ def table(heading: list[str], lines: list[list[str]]) -> str:
 
 
 def link(text: str, target: str) -> str:
-    """From a page of docs/reference to PAGE.md#heading, in whichever folder that page is."""
+    """From a page of docs/reference to PAGE.md#heading, in whichever folder that page is.  Its
+    edge cases have the same name, and are never meant."""
     page, mark, heading = target.partition("#")
-    paths = glob.glob(f"docs/*/{page}", root_dir=ROOT)
-    if not paths:
-        sys.exit(f"{text} refers to {page}, which is in no folder of docs/")
+    paths = [path for path in glob.glob(f"docs/*/{page}", root_dir=ROOT)
+             if not path.startswith("docs/edge-cases/")]
+    if len(paths) != 1:
+        sys.exit(f"{text} refers to {page}, which is in {len(paths)} folders of docs/")
     return f"[{text}]({os.path.relpath(paths[0], 'docs/reference')}{mark}{heading})"
 
 

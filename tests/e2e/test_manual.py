@@ -263,8 +263,14 @@ class Manual(harness.TestCase):
             self.assertIn("(operations/TROUBLESHOOTING.md", read(page))
 
     def test_the_readme_leads_to_every_page(self):
-        pages = {str(page.relative_to(ROOT)) for page in ROOT.glob("docs/*/*.md")}
+        pages = {str(page.relative_to(ROOT)) for page in ROOT.glob("docs/*/*.md")
+                 if page.parent.name != "edge-cases"}
         self.assertEqual(set(re.findall(r"\]\((docs/\S+?\.md)\)", read("README.md"))), pages)
+
+    def test_each_page_leads_to_its_edge_cases(self):
+        for page in ROOT.glob("docs/edge-cases/*.md"):
+            namesakes = "".join(map(read, ROOT.glob(f"docs/*/{page.name}")))
+            self.assertTrue(f"](../edge-cases/{page.name}" in namesakes, page.name)
 
 
 if __name__ == "__main__":
