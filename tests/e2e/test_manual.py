@@ -32,7 +32,8 @@ READERS = [
     ["docs/reference/CLI.md", "docs/operations/CLUSTER.md", "docs/applications/TRANSACTIONS.md",
      TROUBLESHOOTING, "docs/operations/RATE-LIMITS.md", "docs/applications/JSON.md",
      "docs/applications/SEARCH.md", "README.md"],
-    ["docs/start/TUTORIAL.md"], ["docs/start/SIZING.md"], [PRODUCTION]]
+    ["docs/start/TUTORIAL.md"], ["docs/concepts/PARTITIONS.md", "docs/start/SIZING.md"],
+    [PRODUCTION]]
 # Where the alert rules of 0.2.0 and 0.3.0 send their readers.
 RELEASED_LINKS = ["docs/OPERATIONS.md", "docs/EVENTS.md"]
 NO_ERROR_WORDS = {"CPU", "EOF", "GCC", "HTTP", "JSON", "POSIX", "RDB", "RESP", "TCP", "TLS", "UDP"}
