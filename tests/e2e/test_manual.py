@@ -250,7 +250,7 @@ class Manual(harness.TestCase):
         rows = re.split(r"(?m)^(?=(?:SUB)?COMMAND\()", command_rows())[1:]
         names = {" ".join(re.findall(r"[\w.]+", row)[1:2 + row.startswith("SUB")]).upper()
                  for row in rows if "COMMAND_FREES" in row}
-        section = read("docs/operations/DISK.md").split("| of | commands |")[1].split("\n\n")[0]
+        section = read("docs/edge-cases/DISK.md").split("| of | commands |")[1].split("\n\n")[0]
         self.assertEqual(set(re.findall(r"`(.*?)`", section)), names)
 
     def test_only_the_upgrade_pages_and_the_formats_name_old_versions(self):
