@@ -205,6 +205,17 @@ void trace_enter_found(struct tracer *tracer, const struct asker *asker, enum re
     }
 }
 
+void trace_note_run(struct tracer *tracer, const struct asker *asker, uint64_t took_ns)
+{
+    for (uint32_t i = 0; i < tracer->count; i++) {
+        struct trace *trace = &tracer->traces[i];
+        if (!trace->is_answered && is_same(&trace->asker, asker)) {
+            trace->parts_ns[PART_RUN] += took_ns;
+            trace->since_ns += took_ns;
+        }
+    }
+}
+
 void trace_answered_found(struct tracer *tracer, const struct asker *asker)
 {
     struct asker any = any_of_connection(*asker);

@@ -116,6 +116,8 @@ static inline void trace_enter(struct tracer *tracer, const struct asker *asker,
         trace_enter_found(tracer, asker, part);
     }
 }
+/* The request has just run for so long over an overlay, and now goes on waiting. */
+void trace_note_run(struct tracer *tracer, const struct asker *asker, uint64_t took_ns);
 void trace_answered_found(struct tracer *tracer, const struct asker *asker);
 /* Before the connection is told.  Its last answer lets the replies of all its traces leave. */
 static inline void trace_answered(struct tracer *tracer, const struct asker *asker)

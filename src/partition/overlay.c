@@ -199,6 +199,9 @@ static void meter_run(struct shard *shard, const struct overlay_request *request
 {
     const struct command *command = request->sent.command;
     struct conn *conn = asker_conn(&request->asker);
+    if (trace_may_be(shard->answers.tracer, &request->asker)) {
+        trace_note_run(shard->answers.tracer, &request->asker, took_ns);
+    }
     if (command->id == COMMAND_ID_exec &&
         exec_bundle_kind(request->sent.argc, request->sent.argv) != BUNDLE_NONE) {
         meter_spanning(shard->meter, command, request->sent.argv, request->sent.argc, conn,

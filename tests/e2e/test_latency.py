@@ -7,6 +7,7 @@ Only lower bounds are asserted, since a busy machine makes everything longer.
 import os
 import signal
 import subprocess
+import re
 import time
 
 import cluster
@@ -64,6 +65,14 @@ class Parts(harness.TestCase):
         self.assertEqual(samples['minidb_request_duration_seconds_count{kind="write"}'], 1)
         for name in ('duration_seconds_sum{kind="write"}', 'part_seconds_sum{part="disk"}'):
             self.assertGreater(samples["minidb_request_" + name], DELAY_MS / 2000, name)
+
+    def test_a_slow_script_counts_as_its_run(self):
+        for command, call in ("EVAL", "SET', KEYS[1], 1"), ("EVAL_RO", "GET', KEYS[1]"):
+            script = f"for i = 1, 2e7 do end redis.call('{call})"
+            self.assertIsNone(self.leader.command(command, script, 1, "k"))
+            counted = re.search(rf"cmdstat_{command.lower()}:calls=1,usec=(\d+)",
+                                self.leader.command("INFO", "commandstats"))
+            self.assertGreater(slow(self.leader, command)["run"], int(counted[1]) // 2)
 
     def test_slow_followers(self):
         """The leader's own disk may take long too, and then hides as much of their delay."""
