@@ -61,7 +61,7 @@ void io_stack_write(const struct io_stack *stack, char *out, size_t size)
 {
     size_t used = 0;
     for (uint32_t i = 0; i < stack->count; i++) {
-        struct place place = place_of(stack->frames[i] - (i > 0));
+        struct place place = place_of(stack->frames[i] - (i > 0 || stack->begins_at_return));
         int length = place.file == NULL
                          ? snprintf(out + used, size - used, "? ")
                          : snprintf(out + used, size - used, "%s%s0x%" PRIxPTR " ", place.file,
@@ -123,6 +123,7 @@ __attribute__((noinline)) void io_stack_walk(const void *context, struct io_stac
     int ends[2] = { -1, -1 };
     bool has_pipe = pipe(ends) == 0;
     out->count = 0;
+    out->begins_at_return = interrupted == NULL;
     /* The caller's own frame is left out, since the unwinder finds it at another address. */
     uintptr_t frame = interrupted != NULL ? signal_add(out, &interrupted->uc_mcontext, ends)
                                           : word_at(ends, (uintptr_t)__builtin_frame_address(0));

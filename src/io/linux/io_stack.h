@@ -7,12 +7,15 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 enum { IO_STACK_FRAMES_MAX = 64 };
 
 struct io_stack {
+    /* No signal came, so the first frame is a return address like the others. */
+    bool begins_at_return;
     uint32_t count;
     /* The first is where the thread stands, and the others are return addresses. */
     uintptr_t frames[IO_STACK_FRAMES_MAX];

@@ -23,7 +23,8 @@ static volatile bool hangs;
 static void expect(void *caller)
 {
     char text[64];
-    io_stack_write(&(struct io_stack){ 2, { 0, (uintptr_t)caller } }, text, sizeof(text));
+    io_stack_write(&(struct io_stack){ .count = 2, .frames = { 0, (uintptr_t)caller } }, text,
+                   sizeof(text));
     (void)fprintf(stderr, "%s \n", text);
 }
 
