@@ -72,6 +72,9 @@ static void facts_of_usage(const struct node *node, struct host_facts *out)
     struct io_usage usage;
     uint64_t quota = node->container.quota.memory_bytes;
     io_usage_read(&usage);
+    if (io_processors(node->io) == 0) { /* A simulation must not depend on the real CPU time. */
+        usage.cpu_user_us = usage.cpu_system_us = 0;
+    }
     out->cpu_user_us = usage.cpu_user_us;
     out->cpu_system_us = usage.cpu_system_us;
     out->cpu_user_children_us = usage.cpu_user_children_us;

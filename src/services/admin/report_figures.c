@@ -32,7 +32,7 @@ void report_figures_write(struct host *host, struct buffer *out)
         [DISK_FREE] = checkup.disk_free_bytes,
         [BACKUP_AGE] = checkup.backup_age_s,
     };
-    /* The width is fixed, so that the real CPU time cannot change the course of a simulation. */
+    /* The width is fixed, so that the size of a report does not depend on its figures. */
     for (enum figure at = 0; at < FIGURES; at++) {
         buffer_printf(out, "figure %s %-16" PRId64 "\n", names[at], values[at]);
     }
