@@ -438,7 +438,12 @@ static enum host_change host_settings_set(struct cluster *cluster, const struct 
 void host_patterns_follow(struct node *node)
 {
     const struct text_settings *texts = &node->cluster.members.settings.texts;
+    uint32_t fingerprint = node->shard.independent.fingerprint;
     independent_set(&node->dispatch, slice_from(texts->independent.patterns));
+    if (node->shard.independent.fingerprint != fingerprint) { /* The forecast begins anew. */
+        node->front.spanning.tally = (struct spanning_tally){ 0 };
+        node->shard.meter->spanning = (struct span_prefixes){ 0 };
+    }
     const struct text_setting *setting = &texts->redeliver;
     struct buffer error = { 0 };
     bool is_taken = !setting->is_set || config_value_set(node->config, CONFIG_ID_redeliver,

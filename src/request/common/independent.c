@@ -35,7 +35,6 @@ void independent_set(struct dispatch *dispatch, struct slice patterns)
         mem_free(dispatch->strayed_scripts);
         dispatch->strayed_scripts = NULL;
         dispatch->patterns_settle_ms = dispatch->shard->timer_ms + SETTLE_MS;
-        dispatch->shard->meter->spanning = (struct span_prefixes){ 0 }; /* Its advice is stale. */
     }
 }
 
