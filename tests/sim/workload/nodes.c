@@ -365,6 +365,10 @@ void nodes_end(struct nodes *nodes, enum event event)
     /* Until requests in doubt are done or dropped, and all links are up again. */
     nodes_wait(nodes, event >= EVENT_CRASH ? 2 * nodes->life->plan.request_timeout_ms : 0);
     settle(nodes);
+    /* A drill has one event at a time, so the new groups elect leaders before the next fault. */
+    if (nodes->life->plan.is_drill && event == EVENT_REGROUP) {
+        nodes_wait(nodes, 200);
+    }
 }
 
 void nodes_audit(struct nodes *nodes, enum event event)
