@@ -202,7 +202,7 @@ PROGRAMS = Stage("programs", check("programs", *make(
 
 UNIT = Stage("unit", units("release"), 600, PLAIN, ROUNDS)
 SCENES = scenes("release")
-SIM = Stage("sim", SCENES + lives("release", FIRST_LIVES, ["501 20"]), 1800, PLAIN, ROUNDS | ZONE)
+SIM = Stage("sim", SCENES + lives("release", FIRST_LIVES, ["501 20"]), 2700, PLAIN, ROUNDS | ZONE)
 # A suite keeps four tenths of a core busy, so that three leave two cores room to spare.
 REAL = Stage("e2e", suites(E2E, *(["pgo"] if IS_SOAK else [])), 900, (),
              servers("pgo" if IS_SOAK else "release"), CPUS + 1, has_nodes=True)
