@@ -97,13 +97,13 @@ def application_trials(nodes: int) -> list[Fields]:
 
 
 def compare_applications(options: list[str], hardware: Fields) -> None:
-    independent: Fields = {"independent": "key:* limit:*"}
+    clusters: list[tuple[int, list[str], Fields]] = [
+        (3, [], {}), (9, ["groups", "1"], {}), (9, SPLIT, {}),
+        (9, SPLIT + ["together", "bull:*"], {"independent": "key:* limit:*"})]
     with concurrent.futures.ThreadPoolExecutor(min(os.cpu_count() or 1, 4)) as pool:
         runs = [pool.submit(simulate, nodes, False, more + options, hardware | setting,
                             application_trials(nodes))
-                for nodes, more, setting in (
-                    (3, [], {}), (9, ["groups", "1"], {}), (9, SPLIT, {}),
-                    (9, SPLIT + ["together", "bull:*"], independent))]
+                for nodes, more, setting in clusters]
     print("| model (against three nodes) | 3 nodes | 9 nodes, one group | 9 nodes, split "
           "| split, with `independent` and `together` |\n" + "|---" * 5 + "|")
     for at, (name, unit) in enumerate((("cache ×16: thousands a second", 1000),
