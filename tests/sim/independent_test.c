@@ -278,6 +278,29 @@ TEST(a_script_that_has_waited_for_a_trial_is_still_independent)
     thresholds.script_rest_calls = rest_calls;
 }
 
+/* The home runs what it gets, but its answers never arrive.  The other group hears late. */
+TEST(a_lost_read_fails_only_for_a_script_of_its_own_group)
+{
+    static const char *const scenes[][2] = {
+        { "GET " CH "\r\n" COUNT CP, "$1\r\n7\r\n:1\r\n" },
+        { "GET %h\r\n" COUNT CP, "$1\r\n0\r\n:1\r\n" },
+        { "EVAL_RO \"return redis.call('GET',KEYS[1])\" 1 " CH "\r\nINCR " CP,
+          "$1\r\n7\r\n:1\r\n" },
+        { "GET " CH "\r\n" STRAY CH "other " CH, "-UNKNOWN" },
+    };
+    for (uint32_t i = 0; i < ARRAY_COUNT(scenes); i++) {
+        struct scene scene = scene_new(1);
+        declare(&scene, "c:*");
+        CHECK(begins(replies(&scene, "SET " CH " 7"), "+OK"));
+        sim_net_clog(scene.nodes.world, scene.home->node, scene.coordinator->node, 60 * SECOND);
+        sim_net_clog(scene.nodes.world, scene.coordinator->node, scene.part->node, SECOND);
+        (void)request(&scene, scene.coordinator, scenes[i][0], 50);
+        sim_node_pause(scene.home->node, 60 * SECOND);
+        CHECK(begins(heard(scene.coordinator, 2500), scenes[i][1]));
+        several_free(&scene.nodes);
+    }
+}
+
 /* ── splits ──────────────────────────────────────────────────────────────────────────────────── */
 
 /* Returns when the groups of h and p take no more entries. */

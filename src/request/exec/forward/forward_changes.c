@@ -5,6 +5,9 @@
  * enters a `struct change` for each key.  Keys are known by hash, so a collision can only make a
  * harmless write seem to concern a read.
  *
+ * A script may use keys that it does not name.  If it is independent (common/independent.h), those
+ * are all in its group, so it does not concern what its connection has sent to other groups.
+ *
  * Read next: forward_reads.c and forward_held.c, which ask.
  */
 #include "request/exec/forward/forward_internal.h"
@@ -16,6 +19,7 @@
 #include "db/changed_keys.h"
 #include "partition/locks.h"
 #include "request/common/dispatch.h"
+#include "sharding/group_number.h"
 
 #include <stdlib.h>
 
@@ -26,6 +30,14 @@ enum concern {
     CONCERN_SHADOW,   /* a shadow reads the key */
     CONCERN_SOME_KEY, /* every write enters this, for the reads that do not name their keys */
     CONCERN_ANY_KEY,
+};
+
+/* The last two concerns have one of these, or the number of a group, in place of a key. */
+enum {
+    /* Every such change is entered with this. */
+    REACH_WHATEVER = GROUP_META + 1,
+    /* The write may reach beyond the group that it was sent to. */
+    REACH_EVERYWHERE,
 };
 
 struct change {
@@ -60,11 +72,18 @@ static void change_add(struct buffer *changes, const struct kept *write, enum co
     buffer_append(changes, &change, sizeof(change));
 }
 
+static void reach_add(struct buffer *changes, const struct kept *write, enum concern kind)
+{
+    change_add(changes, write, kind, REACH_WHATEVER);
+    change_add(changes, write, kind,
+               write->request.independent_by != 0 ? write->group->number : REACH_EVERYWHERE);
+}
+
 static void unnamed_keys_add(struct buffer *changes, const struct kept *write)
 {
     const struct changed_keys *keys = write->changed;
     if (keys == NULL || keys->size == 0) {
-        change_add(changes, write, CONCERN_ANY_KEY, 0);
+        reach_add(changes, write, CONCERN_ANY_KEY);
         return;
     }
     for (size_t at = CHANGED_KEYS_HEAD_BYTES; at < keys->size && !MUTANT(MUT_CHANGED_KEYS_UNREAD);
@@ -82,7 +101,7 @@ void write_index_add(const struct forward *forward, struct write_index *index,
         return;
     }
     struct request write = forward_kept_request_in(kept, &index->args);
-    change_add(&index->changes, kept, CONCERN_SOME_KEY, 0);
+    reach_add(&index->changes, kept, CONCERN_SOME_KEY);
     if (has_unnamed_keys(&write)) {
         unnamed_keys_add(&index->changes, kept);
     }
@@ -201,20 +220,37 @@ static void later_lower(const struct write_index *index, const struct kept *read
     }
 }
 
+/* Lowers *later to the changes that may reach the read's group.  If the groups have changed since
+ * the read came, a write of any other group may once have shared it. */
+static void later_lower_in_group(const struct forward *forward, const struct write_index *index,
+                                 const struct kept *read, enum concern kind,
+                                 struct later_writes *later)
+{
+    if (read->arrival <= forward->regrouped_after || MUTANT(MUT_INDEPENDENT_CONCERNS_ALL)) {
+        later_lower(index, read, kind, REACH_WHATEVER, later);
+        return;
+    }
+    later_lower(index, read, kind, REACH_EVERYWHERE, later);
+    if (!MUTANT(MUT_INDEPENDENT_CONCERNS_NONE)) {
+        later_lower(index, read, kind, read->group->number, later);
+    }
+}
+
 struct later_writes write_index_after(const struct forward *forward, struct write_index *index,
                                       const struct kept *kept)
 {
     struct later_writes later = { UINT64_MAX, { UINT64_MAX, UINT64_MAX } };
     struct later_writes of_all_keys = later;
-    later_lower(index, kept, CONCERN_SOME_KEY, 0, &of_all_keys);
+    later_lower(index, kept, CONCERN_SOME_KEY, REACH_WHATEVER, &of_all_keys);
     if (of_all_keys.not_before == UINT64_MAX) {
         return later;
     }
     struct request read = forward_kept_request_in(kept, &index->args);
     if (has_unnamed_keys(&read)) {
-        return of_all_keys;
+        later_lower_in_group(forward, index, kept, CONCERN_SOME_KEY, &later);
+        return read.independent_by != 0 ? later : of_all_keys;
     }
-    later_lower(index, kept, CONCERN_ANY_KEY, 0, &later);
+    later_lower_in_group(forward, index, kept, CONCERN_ANY_KEY, &later);
     for (struct key_walk walk = { 0 };
          command_key_next(read.command, read.argc, read.argv, &walk);) {
         uint64_t hash = keyspace_hash(&forward->dispatch->shard->keyspace, read.argv[walk.at]);

@@ -167,6 +167,8 @@ struct forward {
     size_t settled_trimmed;     /* its size when that was last trimmed */
     bool needs_review;          /* `is_exposed` may be out of date */
     bool is_regrouping;
+    /* The groups last changed after this arrival. */
+    uint64_t regrouped_after;
 
     /* forward_held.c */
     struct list held;    /* owned: reads, by in_age */

@@ -127,6 +127,7 @@ void reads_before_new_link(struct forward *forward, struct kept_group *group,
 
 uint64_t reads_before_new_groups(struct forward *forward)
 {
+    forward->regrouped_after = forward->arrivals;
     reads_review(forward, NULL);
     held_wake(forward);
     return former_leader_ms(forward);
