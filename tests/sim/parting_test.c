@@ -599,6 +599,32 @@ TEST(a_client_that_stays_waits_briefly_and_only_if_somebody_listens)
     }
 }
 
+TEST(a_library_that_will_follow_the_master_is_given_more_time)
+{
+    enum { REPLICA_PORT = 6380 };
+    static const char greeting[] = "CLIENT SETINFO LIB-NAME node-redis\r\nGET k\r\n";
+    struct scene scene = scene_with(3, "replica-port", "6380");
+    struct machine *master = scene.nodes.leader;
+    struct sim_client *late = client_by(&scene, master, REPLICA_PORT, greeting);
+    struct sim_client *deaf = client_by(&scene, master, REPLICA_PORT, greeting);
+    struct sim_client *direct = client_at(&scene, master, greeting);
+    struct sim_client *other = client_by(&scene, master, REPLICA_PORT, "GET k\r\n");
+    (void)listener_at(&scene, PORT);
+    CHECK(begins(call(&scene, master->client, "FAILOVER\r\n"), "+OK"));
+    say(late, "INCR late\r\n");
+    say(direct, "INCR direct\r\n");
+    say(other, "INCR other\r\n");
+    CHECK(begins(hear(&scene, direct, SWITCHOVER_MS_MAX), ":1"));
+    CHECK(begins(hear(&scene, other, 0), ":1"));
+    CHECK(begins(call(&scene, deaf, "GET k\r\n"), "$-1"));
+    say(deaf, "INCR deaf\r\n");
+    run_ms(&scene, SWITCHOVER_MS_MAX);
+    hang_up(&scene, late);
+    CHECK(begins(hear(&scene, deaf, SWITCHOVER_MS_MAX), ":1"));
+    CHECK_EQ(count_of(&scene, "EXISTS late\r\n"), 0);
+    scene_free(&scene);
+}
+
 /* ── which input is dropped ──────────────────────────────────────────────────────────────────── */
 
 enum occasion { STANDSTILL, SHORT_STANDSTILL, AFTER_SWITCH, BEFORE_SWITCH };

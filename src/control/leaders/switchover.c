@@ -109,10 +109,21 @@ static bool has_unfinished(struct server *server)
     return false;
 }
 
-static void judge_closes(struct server *server, enum conn_close meaning)
+static bool has_stragglers(struct server *server)
 {
     for (struct conn *conn = NULL; (conn = server_next_conn(server, conn)) != NULL;) {
-        if (barring_may_switch(conn)) {
+        if (barring_will_switch(conn) && !conn_is_gone(conn)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void judge_closes(struct server *server, bool (*is_held)(const struct conn *conn),
+                         enum conn_close meaning)
+{
+    for (struct conn *conn = NULL; (conn = server_next_conn(server, conn)) != NULL;) {
+        if (is_held(conn)) {
             conn_judge_close(conn, meaning);
         }
     }
@@ -144,10 +155,22 @@ static void end(struct cluster *cluster)
     if (!has_switched) {
         judge_held(cluster);
     } else if (!MUTANT(MUT_SWITCH_KEEPS_INPUT)) {
-        judge_closes(cluster->server, CONN_CLOSE_ABANDONS);
+        judge_closes(cluster->server, barring_may_switch, CONN_CLOSE_ABANDONS);
     }
     cluster->switchover.state = SWITCHOVER_NONE;
+    if (has_switched && has_stragglers(cluster->server) && !MUTANT(MUT_SWITCH_WAITS_FOR_NOBODY)) {
+        cluster->switchover.state = SWITCHOVER_LINGERING;
+        barring_set(cluster->dispatch, BAR_STRAGGLERS);
+    }
     barring_lift(cluster->dispatch, BAR_SWITCHING | BAR_SWITCHED);
+}
+
+static void lingering_end(struct cluster *cluster)
+{
+    ASSERT(cluster->switchover.state == SWITCHOVER_LINGERING);
+    judge_closes(cluster->server, barring_will_switch, CONN_CLOSE_ABANDONS);
+    cluster->switchover.state = SWITCHOVER_NONE;
+    barring_lift(cluster->dispatch, BAR_STRAGGLERS);
 }
 
 bool switchover_transfer(struct cluster *cluster, struct replica *replica, uint64_t target)
@@ -160,14 +183,18 @@ bool switchover_transfer(struct cluster *cluster, struct replica *replica, uint6
         !has_listeners(cluster)) {
         return consensus_transfer(cluster->consensus, replica, target) == RAFT_OK;
     }
-    if (switchover->state != SWITCHOVER_NONE) {
+    if (switchover->state == SWITCHOVER_TRANSFERRING || switchover->state == SWITCHOVER_ANNOUNCED) {
         end(cluster);
+    }
+    if (switchover->state == SWITCHOVER_LINGERING) {
+        lingering_end(cluster);
     }
     switchover->state = SWITCHOVER_FINISHING;
     switchover->target = target;
     switchover->began_ms = switchover->step_ms = cluster->consensus->now_ms;
     switchover->until_ms = switchover->began_ms + REPLIES_MS;
-    judge_closes(cluster->server, CONN_CLOSE_ORDINARY); /* Nothing has held these clients yet. */
+    /* Nothing has held these clients yet. */
+    judge_closes(cluster->server, barring_may_switch, CONN_CLOSE_ORDINARY);
     barring_set(cluster->dispatch, BAR_SWITCHING);
     return true;
 }
@@ -187,7 +214,8 @@ static void finishing_step(struct cluster *cluster, uint64_t now_ms)
     if (now_ms < switchover->until_ms && now_ms < switchover->began_ms + SWITCHOVER_MS_MAX / 2) {
         return;
     }
-    judge_closes(cluster->server, CONN_CLOSE_ORDINARY); /* the event is not their reason */
+    /* Whoever has closed by now has not done so because of the event. */
+    judge_closes(cluster->server, barring_may_switch, CONN_CLOSE_ORDINARY);
     barring_set(cluster->dispatch, BAR_SWITCHED);
     switchover->state = SWITCHOVER_TRANSFERRING;
     if (consensus_transfer(cluster->consensus, first_replica(cluster), switchover->target) !=
@@ -234,8 +262,16 @@ void switchover_step(struct cluster *cluster)
             end(cluster);
         }
         break;
+    case SWITCHOVER_LINGERING:
+        if (now_ms >= switchover->began_ms + SWITCHOVER_LINGER_MS_MAX ||
+            replica_is_leader(first_replica(cluster)) || !has_stragglers(cluster->server)) {
+            lingering_end(cluster);
+        }
+        break;
     }
-    switchover->step_ms = now_ms + (switchover->state == SWITCHOVER_NONE ? IDLE_STEP_MS : STEP_MS);
+    bool holds_all =
+        switchover->state != SWITCHOVER_NONE && switchover->state != SWITCHOVER_LINGERING;
+    switchover->step_ms = now_ms + (holds_all ? STEP_MS : IDLE_STEP_MS);
 }
 
 uint64_t switchover_deadline_ms(const struct switchover *switchover)

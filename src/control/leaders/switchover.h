@@ -10,7 +10,11 @@
  *   announced      the nodes publish the event, and clients close
  *
  * Then it drops the writes of those that have closed, and serves the others.  All of that takes at
- * most SWITCHOVER_MS_MAX.  Times are Raft's (consensus->now_ms).
+ * most SWITCHOVER_MS_MAX.  A busy client may need longer to act on the event, so one state follows:
+ *
+ *   lingering      only the writes of libraries that are known to leave go on waiting
+ *
+ * It ends when those have left, or at SWITCHOVER_LINGER_MS_MAX.  Times are Raft's.
  *
  * Read next: node/sentinel.h, which publishes the event.
  */
@@ -31,6 +35,7 @@ enum switchover_state {
     SWITCHOVER_FINISHING,
     SWITCHOVER_TRANSFERRING,
     SWITCHOVER_ANNOUNCED,
+    SWITCHOVER_LINGERING,
 };
 
 /* It begins as zeros. */

@@ -6,6 +6,7 @@
 #include "base/mutant.h"
 #include "request/front/front_internal.h"
 #include "request/front/order.h"
+#include "services/acl/client_line.h"
 
 void barring_set(struct dispatch *dispatch, uint32_t bars)
 {
@@ -21,6 +22,13 @@ void barring_lift(struct dispatch *dispatch, uint32_t bars)
 bool barring_may_switch(const struct conn *conn)
 {
     return conn_port_kind(conn) != PORT_SENTINEL && conn_port_kind(conn) != PORT_SLOTS;
+}
+
+bool barring_will_switch(const struct conn *conn)
+{
+    const struct conn_info *info = conn_state(conn);
+    return conn_port_kind(conn) == PORT_REPLICA &&
+           (admin_client_uses(info, "node-redis") || admin_client_uses(info, "go-redis"));
 }
 
 /* A write that could not be dropped if its client closed had better be answered at once.  But a
@@ -45,8 +53,14 @@ static uint32_t bars_of(const struct request *request)
 {
     const struct command *command = request->command;
     uint32_t bars = waits_for_switch(request) ? BAR_SWITCHING | BAR_SWITCHED : 0;
-    if (conn_state(request->conn)->transaction != NULL || only_looks(command)) {
+    if (only_looks(command)) {
         return bars & BAR_SWITCHED;
+    }
+    if (bars != 0 && barring_will_switch(request->conn)) {
+        bars |= BAR_STRAGGLERS;
+    }
+    if (conn_state(request->conn)->transaction != NULL) {
+        return bars & ~(uint32_t)BAR_SWITCHING;
     }
     if ((command->flags & COMMAND_POPS) != 0) {
         bars |= BAR_POPS;

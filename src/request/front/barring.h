@@ -22,11 +22,15 @@ enum bar {
     BAR_SWITCHING = 1 << 2,
     /* They wait with those too. */
     BAR_SWITCHED = 1 << 3,
+    /* Clients that are sure to follow Sentinel wait, except with a plain read. */
+    BAR_STRAGGLERS = 1 << 4,
 };
 
 void barring_set(struct dispatch *dispatch, uint32_t bars);
 void barring_lift(struct dispatch *dispatch, uint32_t bars);
 /* Whether Sentinel may have sent the client to the port that it came by. */
 bool barring_may_switch(const struct conn *conn);
+/* Whether Sentinel has sent it there, and its library leaves a former master by itself. */
+bool barring_will_switch(const struct conn *conn);
 /* True: the request is to be given back, and its connection is suspended. */
 bool barring_holds(const struct dispatch *dispatch, const struct request *request);
