@@ -48,6 +48,21 @@ class Marked(harness.TestCase):
         run(server.port, "-a", "one", "ACL", "SETUSER", "default", ">two", "<one")
         self.assertEqual(self.admitted(server), ["two"])
 
+    def test_both_forms_come_back_and_go_together(self):
+        server = self.server(REQUIREPASS="one")
+        for removed in "one", MARK + "one":
+            run(server.port, "-a", "one", "ACL", "SETUSER", "default", "resetpass", ">two")
+            run(server.port, "-a", "two", "CONFIG", "SET", "requirepass", MARK + "one")
+            self.assertEqual(self.admitted(server), ["one", MARK + "one"])
+            run(server.port, "-a", "one", "ACL", "SETUSER", "default", ">two", "<" + removed)
+            self.assertEqual(self.admitted(server), ["two"])
+
+    def test_a_marked_password_works_although_the_plain_one_was_revoked(self):
+        server = self.server("--requirepass", "one")
+        run(server.port, "-a", "one", "ACL", "SETUSER", "default", "resetpass", ">two")
+        run(server.port, "-a", "two", "CONFIG", "SET", "requirepass-also", MARK + "one")
+        self.assertIn(MARK + "one", self.admitted(server))
+
     def test_a_mark_alone_is_not_the_empty_password(self):
         server = self.server(REQUIREPASS="")
         self.assertEqual(self.admitted(server), [MARK])

@@ -102,7 +102,7 @@ static void passwords_hash(struct command_ctx *ctx, struct acl_copy *copy)
     char hashes[ACL_OPTIONS][ACL_HASH_DIGITS];
     uint32_t options =
         changes_options(ctx) && !copy->is_passed_on ? acl_option_hashes(ctx->host->acl, hashes) : 0;
-    struct slice *argv = arena_alloc(ctx->arena, (ctx->argc + options) * sizeof(*argv));
+    struct slice *argv = arena_alloc(ctx->arena, (ctx->argc + 2 * options) * sizeof(*argv));
     uint32_t argc = 3;
     memcpy(argv, ctx->argv, argc * sizeof(*argv));
     for (uint32_t i = 0; i < options; i++) {
@@ -116,7 +116,14 @@ static void passwords_hash(struct command_ctx *ctx, struct acl_copy *copy)
         }
         argv[argc++] = word;
     }
-    copy->argc = argc;
+    struct slice *rules = argv + 3 + options;
+    uint32_t others =
+        options > 0 ? acl_other_forms(ctx->host->acl, rules, ctx->argc - 3, hashes) : 0;
+    memmove(rules + others, rules, (ctx->argc - 3) * sizeof(*rules));
+    for (uint32_t i = 0; i < others; i++) {
+        rules[i] = marked_hash(ctx->arena, '!', hashes[i]);
+    }
+    copy->argc = argc + others;
     copy->argv = argv;
 }
 

@@ -23,26 +23,85 @@ static struct slice option_text(const char *option)
     return slice_from(option != NULL ? option : "");
 }
 
+/* The hashes of one option.  Unless it has a byte order mark, the two are the same. */
+struct option {
+    bool is_set, is_marked;
+    /* A CONFIG SET names it. */
+    bool is_named;
+    char hash[ACL_HASH_DIGITS], shown[ACL_HASH_DIGITS];
+};
+
+static struct option option_of(struct slice value)
+{
+    struct slice shown = text_without_mark(value);
+    struct option option = { .is_set = value.size > 0,
+                             .is_marked = shown.size > 0 && shown.size < value.size };
+    acl_password_hash(value, option.hash);
+    if (option.is_marked) {
+        acl_password_hash(shown, option.shown);
+    } else {
+        memcpy(option.shown, option.hash, ACL_HASH_DIGITS);
+    }
+    return option;
+}
+
+/* Returns how many options are set and not revoked. */
+static uint32_t options_valid(const struct acl *acl, struct option out[2])
+{
+    struct slice values[] = { option_text(acl->password), option_text(acl->password_also) };
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < ARRAY_COUNT(values) && values[i].size > 0; i++) {
+        out[count] = option_of(values[i]);
+        count += !is_revoked(acl, hash_text(out[count].hash));
+    }
+    return count;
+}
+
 uint32_t acl_option_hashes(const struct acl *acl, char out[ACL_OPTIONS][ACL_HASH_DIGITS])
 {
-    struct slice options[] = { option_text(acl->password), option_text(acl->password_also) };
+    struct option options[2];
+    uint32_t valid = options_valid(acl, options);
     uint32_t count = 0;
-    for (uint32_t i = 0; i < ARRAY_COUNT(options) && options[i].size > 0; i++) {
-        acl_password_hash(options[i], out[count]);
-        const char *shown = password_as_shown(options[i].data);
-        uint32_t last = count + (shown != NULL);
-        if (shown != NULL) {
-            acl_password_hash(slice_from(shown), out[last]);
-        }
-        /* To revoke either form revokes both. */
-        if (!is_revoked(acl, hash_text(out[count])) && !is_revoked(acl, hash_text(out[last]))) {
-            count = last + 1;
+    for (uint32_t i = 0; i < valid; i++) {
+        memcpy(out[count++], options[i].hash, ACL_HASH_DIGITS);
+        if (options[i].is_marked && !is_revoked(acl, hash_text(options[i].shown))) {
+            memcpy(out[count++], options[i].shown, ACL_HASH_DIGITS);
         }
     }
     return count;
 }
 
 /* ── ACL SETUSER default ─────────────────────────────────────────────────────────────────────── */
+
+static bool rules_remove(const struct slice *rules, uint32_t count, const char *hash)
+{
+    char rule[1 + ACL_HASH_DIGITS] = "!";
+    memcpy(rule + 1, hash, ACL_HASH_DIGITS);
+    bool is_found = false;
+    for (uint32_t i = 0; i < count && !is_found; i++) {
+        is_found = slice_equal(rules[i], slice_make(rule, sizeof(rule)));
+    }
+    return is_found;
+}
+
+uint32_t acl_other_forms(const struct acl *acl, const struct slice *rules, uint32_t count,
+                         char out[ACL_OPTIONS][ACL_HASH_DIGITS])
+{
+    struct option options[2];
+    uint32_t valid = options_valid(acl, options);
+    uint32_t found = 0;
+    for (uint32_t i = 0; i < valid; i++) {
+        const struct option *option = &options[i];
+        bool removes_shown = rules_remove(rules, count, option->shown);
+        const char *other = removes_shown ? option->hash : option->shown;
+        if (removes_shown != rules_remove(rules, count, option->hash) &&
+            !is_revoked(acl, hash_text(other)) &&
+            (found == 0 || memcmp(out[0], other, ACL_HASH_DIGITS) != 0)) {
+            memcpy(out[found++], other, ACL_HASH_DIGITS);
+        }
+    }
+    return found;
+}
 
 /* A password that a rule gives is not revoked any more. */
 static void reinstate(struct acl_users *users, const struct acl_user *user)
@@ -88,30 +147,36 @@ bool acl_default_apply(struct acl_users *users, const struct acl_reading *readin
 /* ── CONFIG SET requirepass ──────────────────────────────────────────────────────────────────── */
 
 /* One of the two options, as a CONFIG SET leaves it. */
-struct option {
-    bool is_named, is_set;
-    char hash[ACL_HASH_DIGITS];
-};
-
 static struct option option_after(const char *name, const char *now, const struct slice *pairs,
                                   uint32_t count)
 {
-    struct option option = { .is_named = false };
-    struct slice value = option_text(now);
+    struct option option = option_of(option_text(now));
     for (uint32_t i = 0; i + 1 < count; i += 2) {
         if (slice_equal_nocase(pairs[i], name)) {
+            option = option_of(pairs[i + 1]);
             option.is_named = true;
-            value = pairs[i + 1];
         }
     }
-    option.is_set = value.size > 0;
-    acl_password_hash(value, option.hash);
     return option;
 }
 
 static bool option_is(const struct option *option, struct slice hash)
 {
-    return option->is_set && slice_equal(hash_text(option->hash), hash);
+    return option->is_set && (slice_equal(hash_text(option->hash), hash) ||
+                              slice_equal(hash_text(option->shown), hash));
+}
+
+static bool option_is_set_again(const struct acl *acl, const struct option *option)
+{
+    return option->is_named && option->is_set &&
+           (is_revoked(acl, hash_text(option->hash)) || is_revoked(acl, hash_text(option->shown)));
+}
+
+/* True: a form of it was missing. */
+static bool option_add(struct acl_words *hashes, const struct option *option)
+{
+    bool is_new = acl_words_add(hashes, hash_text(option->hash), 0);
+    return acl_words_add(hashes, hash_text(option->shown), 0) || is_new;
 }
 
 void acl_passwords_after(const struct acl *acl, const struct slice *pairs, uint32_t count,
@@ -132,16 +197,15 @@ void acl_passwords_after(const struct acl *acl, const struct slice *pairs, uint3
             (void)acl_words_add(&after, hash, 0);
         }
     }
-    bool changes =
-        after.count < rules->count || (first.is_named && is_revoked(acl, hash_text(first.hash)));
-    if (second.is_named && second.is_set && is_revoked(acl, hash_text(second.hash))) {
-        changes |= acl_words_add(&after, hash_text(second.hash), 0);
+    bool changes = after.count < rules->count || option_is_set_again(acl, &first);
+    if (option_is_set_again(acl, &second)) {
+        changes |= option_add(&after, &second);
     }
     /* Other nodes may have no requirepass, and must not be left without a password.  If the option
      * is revoked, it cannot be that password: then the rules keep theirs. */
     changes &= first.is_named || after.count > 0 || !is_revoked(acl, hash_text(first.hash));
     if (first.is_named || after.count == 0) {
-        (void)acl_words_add(&after, hash_text(first.hash), 0);
+        (void)option_add(&after, &first);
     }
     for (uint32_t i = 0; changes && i < after.count; i++) {
         buffer_append_slice(out_hashes, acl_word_text(&after.items[i]));
