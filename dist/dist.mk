@@ -134,4 +134,4 @@ pack: $(tarball)/bin/minidb $(tarball)/bin/minidb-cli
 # ── release ─────────────────────────────────────────────────────────────────────────────────────
 .PHONY: release
 release:                           ## build the last commit's sources, tarball, packages and checksums in build/publish
-	@dist/release.sh minidb-$(VERSION)
+	@dist/release.sh minidb-$(VERSION) $(BUILD)

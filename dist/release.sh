@@ -1,5 +1,5 @@
 #!/bin/bash
-# release.sh NAME — builds all files of a release in build/publish, with their checksums.
+# release.sh NAME BUILD — builds all files of a release in build/publish, with their checksums.
 #
 # The programs are built from the tarball of the sources.  So that tarball is known to be complete,
 # and no old object or untracked file gets into them.  A run that fails leaves no build/publish.
@@ -7,7 +7,7 @@ set -euo pipefail
 export LC_ALL=C
 cd "$(dirname "$0")/.."
 
-name=$1 work=build/publish.new
+name=$1 build=$2 work=build/publish.new
 
 fail() {
     echo "release: $*" >&2
@@ -25,6 +25,9 @@ tar -xmf "$work/$name.tar.gz" -C $work
 MAKEFLAGS=$(sed -E 's/ --jobserver-[^ ]*//' <<<"${MAKEFLAGS:-}")
 for target in deb dist; do
     make --no-print-directory -C "$work/$name" $target
+    # Those targets fall back to a plain build, which a release must not do unasked.
+    [ "$build" != pgo ] || [ -f "$work/$name/build/pgo/trained" ] ||
+        fail "the profile-guided build has failed; BUILD=release goes without it"
 done
 mv "$work/$name"/build/{deb/*.deb,dist/*.tar.gz} $work
 rm -rf "${work:?}/$name"

@@ -13,7 +13,7 @@ from pathlib import Path
 import harness
 
 MAKEFILE = """
-release: ; @dist/release.sh tiny-1
+release: ; @dist/release.sh tiny-1 $(or $(BUILD),release)
 deb: ; @mkdir -p build/deb && echo $(BUILD) *.c >build/deb/tiny.deb
 dist: ; @mkdir -p build/dist && $(or $(PACK),touch) build/dist/tiny-1-linux.tar.gz
 .PHONY: dist
@@ -50,6 +50,7 @@ class Release(harness.TestCase):
     def test_a_failure_leaves_nothing_to_publish(self):
         self.assertEqual(self.shell("make release"), (0, ""))
         for line, why in (("make release PACK=false", "dist] Error"),
+                          ("make release BUILD=pgo", "profile-guided build has failed"),
                           ("echo >main.c; make release", "commit or stash"),
                           ("rm -rf .git; make release", "no git checkout")):
             status, said = self.shell(line)
