@@ -43,7 +43,7 @@ import sys
 import tempfile
 import threading
 import time
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from typing import Callable, Union
 
 import application_bench
@@ -53,7 +53,6 @@ import changes_bench
 import cluster_bench
 import command_bench
 import json_bench
-import plot
 import search_bench
 import servers
 import tier_bench
@@ -79,7 +78,6 @@ class Run:
     keys: int
     slices: int
     scale: float            # of a slice
-    rows: list[tuple[str, list[float]]] = field(default_factory=list)
     is_at_leader: bool = False
 
     def place(self) -> str:
@@ -97,8 +95,6 @@ class Run:
         is_behind = any(round(ratio, 2) < 1 if more_is_better else round(ratio, 2) > 1
                         for ratio in ratios)
         print("|", " | ".join([figure, *cells, "behind" if is_behind else ""]), "|", flush=True)
-        if not more_is_better:
-            self.rows.append((figure, ratios))
 
 
 def name_of(program: str) -> str:
@@ -357,11 +353,10 @@ def zones(run: Run) -> None:
                    for server in (*leader_first(systems[0])[:2], *(s[0] for s in systems[1:]))]
                   for _ in range(run.slices)]
     end(systems)
-    unplotted = replace(run, rows=[])
     for at, place in enumerate(("the leader", "a follower")):
         for row, name in enumerate(zones_bench.ROWS):
-            unplotted.say(f"zones, {name} at {place}: ms",
-                          [[medians[row] for medians in (each[at], *each[2:])] for each in slices])
+            run.say(f"zones, {name} at {place}: ms",
+                    [[medians[row] for medians in (each[at], *each[2:])] for each in slices])
     waits_bench.measure(functools.partial(contenders, run), run.slices, run.scale)
 
 
@@ -436,7 +431,7 @@ def tier(run: Run) -> None:
 
 
 def summary(run: Run) -> None:
-    run = replace(run, programs=run.programs[:1], rows=[], is_at_leader=True)
+    run = replace(run, programs=run.programs[:1], is_at_leader=True)
     print("| **clients at the leader** |")
     for part in (three, scripts, mixed):
         part(run)
@@ -459,7 +454,6 @@ def main() -> None:
     parts = [*PARTS, "capacity", "commands"]
     parser.add_argument("--only", nargs="+", choices=parts, metavar="PART",
                         default=[part for part in parts if part not in ("summary", "commands")])
-    parser.add_argument("--plot", metavar="FILE", help="writes the ratios as an SVG file")
     capacity_bench.add_arguments(parser)
     command_bench.add_arguments(parser)
     options = parser.parse_args()
@@ -481,10 +475,6 @@ def main() -> None:
         capacity_bench.measure(options, run.keys, 1 if options.quick else 3)
     if "commands" in options.only:
         command_bench.measure(options, 3 if options.quick else 7)
-    if options.plot and run.rows:
-        with open(options.plot, "w", encoding="utf-8") as file:
-            file.write(plot.svg("minidb's cost, divided by the other's: shorter is better", names,
-                                run.rows))
 
 
 if __name__ == "__main__":

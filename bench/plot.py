@@ -2,7 +2,7 @@
 import math
 from xml.sax.saxutils import escape
 
-LABEL_WIDTH, UNIT_WIDTH, RATIO_MAX, BAR, GAP, TOP = 420, 180, 2, 9, 7, 58
+BARS_WIDTH, BAR_HEIGHT, BAR, TOP = 210, 110, 50, 58
 PANEL, MARGIN = 250, 65
 COLOURS = ("#1f6fb5", "#d9822b", "#3a8f4b")
 
@@ -10,11 +10,6 @@ COLOURS = ("#1f6fb5", "#d9822b", "#3a8f4b")
 def text(x: float, y: float, words: str, anchor: str = "start", size: int = 12) -> str:
     return (f'<text x="{x:.0f}" y="{y:.0f}" text-anchor="{anchor}" font-size="{size}">'
             f'{escape(words)}</text>')
-
-
-def bar(x: float, y: float, width: float, which: int) -> str:
-    return (f'<rect x="{x:.0f}" y="{y:.0f}" width="{width:.0f}" height="{BAR - 1}" '
-            f'fill="{COLOURS[which % len(COLOURS)]}"/>')
 
 
 def head(title: str, width: int, height: int) -> list[str]:
@@ -60,22 +55,19 @@ def curves(title: str, unit: str, xs: list[int], panels: dict[str, dict[str, lis
     return "\n".join([*parts, "</svg>\n"])
 
 
-def svg(title: str, others: list[str], rows: list[tuple[str, list[float]]]) -> str:
-    """rows: a figure, and its ratio to each of the others.  A bar beyond RATIO_MAX is cut."""
-    step = BAR * len(others) + GAP
-    width, height = LABEL_WIDTH + int(UNIT_WIDTH * RATIO_MAX) + 50, TOP + step * len(rows) + 22
-    parts = head(title, width, height)
-    for which, name in enumerate(others):
-        parts += [bar(LABEL_WIDTH + 150 * which, 35, BAR, which),
-                  text(LABEL_WIDTH + 150 * which + 14, 43, name)]
-    one = LABEL_WIDTH + UNIT_WIDTH
-    parts += [f'<path d="M{one} {TOP - 5}V{height - 20}" stroke="#888"/>',
-              text(one, height - 6, "the same", "middle")]
-    for number, (figure, ratios) in enumerate(rows):
-        top = TOP + number * step
-        parts.append(text(LABEL_WIDTH - 8, top + step / 2, figure, "end"))
-        for which, ratio in enumerate(ratios):
-            length, y = UNIT_WIDTH * min(ratio, RATIO_MAX), top + which * BAR
-            parts += [bar(LABEL_WIDTH, y, length, which),
-                      text(LABEL_WIDTH + length + 4, y + BAR - 1, f"{ratio:.2f}", size=9)]
+def bars(title: str, panels: dict[str, dict[str, float]]) -> str:
+    """Panels side by side, each with its own scale, which begins at zero."""
+    bottom = TOP + 30 + BAR_HEIGHT
+    parts = head(title, len(panels) * BARS_WIDTH, bottom + 30)
+    for number, (name, values) in enumerate(panels.items()):
+        left = number * BARS_WIDTH
+        parts += [text(left + BARS_WIDTH / 2, TOP, name, "middle", 14),
+                  f'<path d="M{left + 25} {bottom}h{BARS_WIDTH - 50}" stroke="#888"/>']
+        for which, (label, value) in enumerate(values.items()):
+            x = left + BARS_WIDTH * (which + 1) / (len(values) + 1)
+            height = BAR_HEIGHT * value / (max(values.values()) or 1)
+            parts += [f'<rect x="{x - BAR / 2:.0f}" y="{bottom - height:.0f}" width="{BAR}" '
+                      f'height="{height:.0f}" fill="{COLOURS[which % len(COLOURS)]}"/>',
+                      text(x, bottom - height - 6, f"{value:,}", "middle", 14),
+                      text(x, bottom + 18, label, "middle")]
     return "\n".join([*parts, "</svg>\n"])

@@ -17,6 +17,7 @@ import traceback
 import unittest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
+import chart  # noqa: E402
 import cluster  # noqa: E402
 import harness  # noqa: E402
 import hosts  # noqa: E402
@@ -59,6 +60,8 @@ def main():
             print("", *report.summary(filter(rules.rule_for, ours.notices)), sep="\n")
         failures += report.summary(one for one in ours.notices if not rules.rule_for(one))
     print("", *(f"FAILED {line}" for line in failures), f"Details and logs: {kept}", sep="\n")
+    if options.plot and readings:
+        options.plot.write_text(chart.svg(readings, options.write_ms))
     sys.exit(1 if failures else 0)
 
 
@@ -77,6 +80,9 @@ def parse():
     add("--patience", type=float, default=20, metavar="SECONDS",
         help="a load without progress is stuck after this time (default 20)")
     add("--details", action="store_true", help="also list what the rules allow")
+    add("--plot", type=pathlib.Path, metavar="FILE", help="draws the result as an SVG file")
+    add("--write-ms", type=float, nargs=2, metavar=("MINIDB", "VALKEY"),
+        help="adds these latencies of `make bench` to the plot")
     add("--large", action="store_true", help="the drill with much data, which has its own options")
     options = parser.parse_args()
     if min(options.times, options.valkey) < 0:

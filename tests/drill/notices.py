@@ -54,6 +54,8 @@ class Reading:
         self.notices = []
         # For each step and value of is_own, this is the longest pause in seconds, and whose it was.
         self.pauses = collections.defaultdict(lambda: (0.0, ""))
+        # This has the same for each step and name of a client, without the load.
+        self.client_pauses = collections.defaultdict(float)
         self.completed = collections.Counter()
         for client in clients:
             self.read_reports(client)
@@ -146,5 +148,7 @@ class Reading:
                 if step := self.step_at(began):
                     self.completed[step] += 1
                     side = step, client.name in step.own
-                    self.pauses[side] = max(self.pauses[side], (
-                        (line.at - began) / 1e6, f"{client.name} {line.load}"))
+                    pause_s, own = (line.at - began) / 1e6, (step, client.name)
+                    self.pauses[side] = max(self.pauses[side],
+                                            (pause_s, f"{client.name} {line.load}"))
+                    self.client_pauses[own] = max(self.client_pauses[own], pause_s)
