@@ -148,7 +148,7 @@ void node_stop(struct node *node)
 
 static bool awaits_claims(struct node *node, uint64_t waited_ms)
 {
-    if (has_jobs(node) || node->cluster.switchover.state != SWITCHOVER_NONE) {
+    if (has_jobs(node) || switchover_holds_all(&node->cluster.switchover)) {
         node->stop.busy_ms = waited_ms;
     }
     uint64_t more_ms = another_stops(&node->cluster) ? STOP_LOOK_MS : STOP_CLAIMS_MS;

@@ -616,7 +616,7 @@ TEST(a_library_that_will_follow_the_master_is_given_more_time)
     say(other, "INCR other\r\n");
     CHECK(begins(hear(&scene, direct, SWITCHOVER_MS_MAX), ":1"));
     CHECK(begins(hear(&scene, other, 0), ":1"));
-    CHECK(begins(call(&scene, deaf, "GET k\r\n"), "$-1"));
+    CHECK(begins(call(&scene, deaf, "GET k\r\nCLIENT ID\r\n"), "$-1\r\n:"));
     say(deaf, "INCR deaf\r\n");
     run_ms(&scene, SWITCHOVER_MS_MAX);
     hang_up(&scene, late);

@@ -269,9 +269,7 @@ void switchover_step(struct cluster *cluster)
         }
         break;
     }
-    bool holds_all =
-        switchover->state != SWITCHOVER_NONE && switchover->state != SWITCHOVER_LINGERING;
-    switchover->step_ms = now_ms + (holds_all ? STEP_MS : IDLE_STEP_MS);
+    switchover->step_ms = now_ms + (switchover_holds_all(switchover) ? STEP_MS : IDLE_STEP_MS);
 }
 
 uint64_t switchover_deadline_ms(const struct switchover *switchover)

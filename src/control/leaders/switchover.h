@@ -54,6 +54,11 @@ struct switchover {
     uint64_t told_node, told_ms;
 };
 
+static inline bool switchover_holds_all(const struct switchover *switchover)
+{
+    return switchover->state != SWITCHOVER_NONE && switchover->state != SWITCHOVER_LINGERING;
+}
+
 /* Hands over a group that this node leads: at once, or when its clients are ready for that.  False:
  * it cannot be handed to that node now. */
 bool switchover_transfer(struct cluster *cluster, struct replica *replica, uint64_t target);

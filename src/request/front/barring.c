@@ -56,7 +56,8 @@ static uint32_t bars_of(const struct request *request)
     if (only_looks(command)) {
         return bars & BAR_SWITCHED;
     }
-    if (bars != 0 && barring_will_switch(request->conn)) {
+    if (bars != 0 && (command->flags & (COMMAND_WRITE | COMMAND_TRANSACTION)) != 0 &&
+        barring_will_switch(request->conn)) {
         bars |= BAR_STRAGGLERS;
     }
     if (conn_state(request->conn)->transaction != NULL) {

@@ -22,7 +22,7 @@ enum bar {
     BAR_SWITCHING = 1 << 2,
     /* They wait with those too. */
     BAR_SWITCHED = 1 << 3,
-    /* Clients that are sure to follow Sentinel wait, except with a plain read. */
+    /* Writes and transactions wait if their client is sure to follow Sentinel. */
     BAR_STRAGGLERS = 1 << 4,
 };
 
