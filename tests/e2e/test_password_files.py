@@ -50,12 +50,17 @@ class Marked(harness.TestCase):
 
     def test_both_forms_come_back_and_go_together(self):
         server = self.server(REQUIREPASS="one")
-        for removed in "one", MARK + "one":
-            run(server.port, "-a", "one", "ACL", "SETUSER", "default", "resetpass", ">two")
-            run(server.port, "-a", "two", "CONFIG", "SET", "requirepass", MARK + "one")
-            self.assertEqual(self.admitted(server), ["one", MARK + "one"])
-            run(server.port, "-a", "one", "ACL", "SETUSER", "default", ">two", "<" + removed)
-            self.assertEqual(self.admitted(server), ["two"])
+        run(server.port, "-a", "one", "ACL", "SETUSER", "default", "resetpass", ">two")
+        run(server.port, "-a", "two", "CONFIG", "SET", "requirepass", MARK + "one")
+        self.assertEqual(self.admitted(server), ["one", MARK + "one"])
+        run(server.port, "-a", "one", "ACL", "SETUSER", "default", ">two", "<one")
+        self.assertEqual(self.admitted(server), ["two"])
+
+    def test_a_plain_password_of_its_own_outlives_the_marked_one(self):
+        server = self.server(REQUIREPASS="one")
+        run(server.port, "-a", "one", "ACL", "SETUSER", "default", ">one")
+        run(server.port, "-a", "one", "ACL", "SETUSER", "default", f"<{MARK}one")
+        self.assertEqual(self.admitted(server), ["one"])
 
     def test_a_marked_password_works_although_the_plain_one_was_revoked(self):
         server = self.server("--requirepass", "one")

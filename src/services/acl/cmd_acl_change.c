@@ -118,7 +118,7 @@ static void passwords_hash(struct command_ctx *ctx, struct acl_copy *copy)
     }
     struct slice *rules = argv + 3 + options;
     uint32_t others =
-        options > 0 ? acl_other_forms(ctx->host->acl, rules, ctx->argc - 3, hashes) : 0;
+        options > 0 ? acl_marked_forms(ctx->host->acl, rules, ctx->argc - 3, hashes) : 0;
     memmove(rules + others, rules, (ctx->argc - 3) * sizeof(*rules));
     for (uint32_t i = 0; i < others; i++) {
         rules[i] = marked_hash(ctx->arena, '!', hashes[i]);

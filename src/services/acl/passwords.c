@@ -84,20 +84,18 @@ static bool rules_remove(const struct slice *rules, uint32_t count, const char *
     return is_found;
 }
 
-uint32_t acl_other_forms(const struct acl *acl, const struct slice *rules, uint32_t count,
-                         char out[ACL_OPTIONS][ACL_HASH_DIGITS])
+uint32_t acl_marked_forms(const struct acl *acl, const struct slice *rules, uint32_t count,
+                          char out[ACL_OPTIONS][ACL_HASH_DIGITS])
 {
     struct option options[2];
     uint32_t valid = options_valid(acl, options);
     uint32_t found = 0;
     for (uint32_t i = 0; i < valid; i++) {
         const struct option *option = &options[i];
-        bool removes_shown = rules_remove(rules, count, option->shown);
-        const char *other = removes_shown ? option->hash : option->shown;
-        if (removes_shown != rules_remove(rules, count, option->hash) &&
-            !is_revoked(acl, hash_text(other)) &&
-            (found == 0 || memcmp(out[0], other, ACL_HASH_DIGITS) != 0)) {
-            memcpy(out[found++], other, ACL_HASH_DIGITS);
+        bool is_listed = found > 0 && memcmp(out[0], option->hash, ACL_HASH_DIGITS) == 0;
+        if (rules_remove(rules, count, option->shown) &&
+            !rules_remove(rules, count, option->hash) && !is_listed) {
+            memcpy(out[found++], option->hash, ACL_HASH_DIGITS);
         }
     }
     return found;

@@ -24,10 +24,10 @@ enum { ACL_OPTIONS = 4 };
 /* The hashes of the options that are set and not revoked; returns how many there are. */
 uint32_t acl_option_hashes(const struct acl *acl, char out[ACL_OPTIONS][ACL_HASH_DIGITS]);
 
-/* Rules that remove one form of a marked option have to remove the other too.  Returns how many such
- * hashes these rules leave out. */
-uint32_t acl_other_forms(const struct acl *acl, const struct slice *rules, uint32_t count,
-                         char out[ACL_OPTIONS][ACL_HASH_DIGITS]);
+/* Rules that remove a marked option as it is shown have to remove the marked form too.  Returns how
+ * many such hashes these rules leave out. */
+uint32_t acl_marked_forms(const struct acl *acl, const struct slice *rules, uint32_t count,
+                          char out[ACL_OPTIONS][ACL_HASH_DIGITS]);
 
 /* acl_user_apply for `default`.  Its rules can also remove the passwords in `options`, which are
  * hashes; those are then revoked. */
