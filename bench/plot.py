@@ -2,7 +2,7 @@
 import math
 from xml.sax.saxutils import escape
 
-BARS_WIDTH, BAR_HEIGHT, BAR, TOP = 210, 110, 50, 58
+BARS_WIDTH, BAR_HEIGHT, BAR, TOP = 165, 110, 42, 58
 PANEL, MARGIN = 250, 65
 COLOURS = ("#1f6fb5", "#d9822b", "#3a8f4b")
 

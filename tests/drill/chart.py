@@ -3,6 +3,7 @@
 It compares like with like: only the clients that ask Sentinels, whether or not their node fails,
 and only the rounds and events that all systems went through.
 """
+import collections
 import os
 import statistics
 import sys
@@ -22,12 +23,14 @@ def figures(reading, shared):
         if counts(step, client):
             case = step.round, step.event, client
             longest[case] = max(longest.get(case, 0), pause_s)
-    # A message is not stored, a parked job still is, and an EXEC without its WATCH loses no write.
-    lost = [one for one in notices if one.kind == "lost" and one.load not in ("subscriber", "watch")
-            and "parked" not in one.text]
-    return {"lost writes and jobs": len(lost),
-            "errors": sum(one.kind == "error" for one in notices),
-            "a client's pause, mean s": round(statistics.mean(longest.values() or [0]), 1)}
+    # Neither system stores a message, and a parked job is still there.
+    kinds = collections.Counter(one.kind for one in notices if "parked" not in one.text and (
+        one.load != "subscriber" or one.kind not in ("lost", "doubled")))
+    return {"lost writes and jobs": kinds["lost"],
+            "done twice": kinds["doubled"],
+            "errors": kinds["error"],
+            "left stuck": kinds["stuck"],
+            "mean pause, s": round(statistics.mean(longest.values() or [0]), 1)}
 
 
 def svg(readings, write_ms):
@@ -39,6 +42,6 @@ def svg(readings, write_ms):
         for title, value in figures(reading, shared).items():
             panels.setdefault(title, {})[system] = value
     if write_ms:
-        panels["the price: a write, ms"] = dict(zip(readings, write_ms))
+        panels["a write, ms"] = dict(zip(readings, write_ms))
     return plot.bars(f"Real libraries through {len(shared)} failures and planned operations: "
                      "less is better", panels)

@@ -53,6 +53,9 @@ def main():
     with contextlib.suppress(KeyboardInterrupt):
         for make, times in plans:
             drill(make(), times, options, kept, readings, failures)
+        # Only a run that has broken off has failures yet, and its late jobs would count as lost.
+        if options.plot and not failures:
+            options.plot.write_text(chart.svg(readings, options.write_ms))
     print("", *report.table(readings), sep="\n")
     if ours := readings.get(systems.Minidb.name):
         print("", *report.allowed(ours.notices), sep="\n")
@@ -60,8 +63,6 @@ def main():
             print("", *report.summary(filter(rules.rule_for, ours.notices)), sep="\n")
         failures += report.summary(one for one in ours.notices if not rules.rule_for(one))
     print("", *(f"FAILED {line}" for line in failures), f"Details and logs: {kept}", sep="\n")
-    if options.plot and readings:
-        options.plot.write_text(chart.svg(readings, options.write_ms))
     sys.exit(1 if failures else 0)
 
 
