@@ -620,8 +620,10 @@ class Comparison(Case):
         self.assertIn("3 keys are equal", self.cli("import", source.address))
         self.assertEqual(state(NODE.port), state(source.port))
         send(NODE.port, lines("XACK stream g 2-1; XGROUP SETID huge g 1-1; LSET list 5 other"))
-        self.assertIn("0 keys are equal, 0 are missing, 3 hold something else",
-                      self.cli("import", "--keep", source.address))
+        said = self.cli("import", "--keep", source.address)
+        self.assertIn("0 keys are equal, 0 are missing, 3 hold something else", said)
+        for key in "stream", "huge", "list":
+            self.assertIn(f'\n  "{key}" in database 0\n', said)
 
 
 class Pause(Case):

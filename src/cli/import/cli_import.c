@@ -297,6 +297,12 @@ static bool compared_print(const struct import *import)
     if (import->options->skips_compare) {
         return true;
     }
+    if (import->options->existing == CLI_EXISTING_KEEP && load->different > 1) {
+        printf("not merged: these keys keep what the cluster had%s\n%.*s",
+               load->different > LOAD_LISTED_MAX ? ", and others too; --match narrows the list"
+                                                 : "",
+               (int)load->different_lines.size, load->different_lines.data);
+    }
     printf("compared: %" PRIu64 " keys are equal", load->equal);
     if (wrong > 0) {
         printf(", %" PRIu64 " are missing, %" PRIu64 " hold something else, %" PRIu64

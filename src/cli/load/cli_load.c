@@ -89,6 +89,7 @@ void cli_load_free(struct cli_load *load)
     mem_free(load->lanes);
     cli_conn_deinit(&load->large);
     buffer_free(&load->room);
+    buffer_free(&load->different_lines);
     buffer_free(&load->payload);
     buffer_free(&load->converted);
     buffer_free(&load->expanded);
@@ -212,6 +213,11 @@ void load_differs(struct cli_load *load, uint64_t *counter, uint32_t database, s
     }
     if (load->missing + load->different + load->changed_expiry + load->surplus == 0) {
         load_show_key(key, load->example);
+    }
+    if (counter == &load->different && load->different < LOAD_LISTED_MAX) {
+        char shown[sizeof(load->example)];
+        load_show_key(key, shown);
+        buffer_printf(&load->different_lines, "  %s in database %u\n", shown, database);
     }
     *counter += 1;
 }

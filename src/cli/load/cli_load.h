@@ -22,6 +22,8 @@ enum {
     LOAD_LANES = 4,
     LOAD_REFUSALS_MAX = 8,
     LOAD_SAMPLE_BYTES = 48,
+    /* So many keys that differ are named. */
+    LOAD_LISTED_MAX = 1000,
     LOAD_SLACK_MS =
         2000,            /* clocks differ, and a running Redis may say only how much time is left */
     LOAD_ROOM_MS = 5000, /* a leader keeps room for others while its data has just grown */
@@ -52,6 +54,8 @@ struct cli_load {
     uint64_t equal, missing, different, changed_expiry; /* compared */
     uint64_t surplus;                    /* likewise: the source does not have them */
     char example[LOAD_SAMPLE_BYTES * 4]; /* of the first that is not equal */
+    /* This has a line for each of the first keys that count as `different`.  It is owned. */
+    struct buffer different_lines;
     /* Hears of each key that is not equal.  True: it is not to be counted.  NULL: all are. */
     bool (*on_mismatch)(void *context, uint32_t database, struct slice key, bool is_surplus);
     void *context;
