@@ -247,6 +247,7 @@ static bool plain_option(struct options *options, const char *name)
                                                                : NULL;
     if (flag != NULL) {
         *flag = true;
+        options->is_tty &= flag != &options->is_raw; /* The later of the two wins. */
     } else if (is_one_of(name, "--resp3", "-3")) {
         options->is_resp2 = false;
     } else if (is_one_of(name, "--no-auth-warning", NULL)) {
