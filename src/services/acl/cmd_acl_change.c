@@ -95,6 +95,29 @@ static struct slice marked_hash(struct arena *arena, char mark, const char hash[
     return slice_make(word, 1 + ACL_HASH_DIGITS);
 }
 
+struct rule_list {
+    const struct slice *words;
+    uint32_t count;
+};
+
+/* The rules from argument `at` on, after the removals that they imply (acl_marked_forms). */
+static struct rule_list rules_from(struct command_ctx *ctx, uint32_t at, bool has_options)
+{
+    char hashes[ACL_OPTIONS][ACL_HASH_DIGITS];
+    uint32_t given = ctx->argc - at;
+    uint32_t implied =
+        has_options ? acl_marked_forms(ctx->host->acl, ctx->argv + at, given, hashes) : 0;
+    if (implied == 0) {
+        return (struct rule_list){ ctx->argv + at, given };
+    }
+    struct slice *words = arena_alloc(ctx->arena, (implied + given) * sizeof(*words));
+    for (uint32_t i = 0; i < implied; i++) {
+        words[i] = marked_hash(ctx->arena, '!', hashes[i]);
+    }
+    memcpy(words + implied, ctx->argv + at, given * sizeof(*words));
+    return (struct rule_list){ words, implied + given };
+}
+
 /* ">password" becomes "#hash", and "<password" "!hash".  The rules of `default` follow a word
  * "=hash" for each password among this node's options, which the leader may not have. */
 static void passwords_hash(struct command_ctx *ctx, struct acl_copy *copy)
@@ -102,28 +125,22 @@ static void passwords_hash(struct command_ctx *ctx, struct acl_copy *copy)
     char hashes[ACL_OPTIONS][ACL_HASH_DIGITS];
     uint32_t options =
         changes_options(ctx) && !copy->is_passed_on ? acl_option_hashes(ctx->host->acl, hashes) : 0;
-    struct slice *argv = arena_alloc(ctx->arena, (ctx->argc + 2 * options) * sizeof(*argv));
+    struct rule_list rules = rules_from(ctx, 3, options > 0);
+    struct slice *argv = arena_alloc(ctx->arena, (3 + options + rules.count) * sizeof(*argv));
     uint32_t argc = 3;
     memcpy(argv, ctx->argv, argc * sizeof(*argv));
     for (uint32_t i = 0; i < options; i++) {
         argv[argc++] = marked_hash(ctx->arena, '=', hashes[i]);
     }
-    for (uint32_t i = 3; i < ctx->argc; i++) {
-        struct slice word = ctx->argv[i];
+    for (uint32_t i = 0; i < rules.count; i++) {
+        struct slice word = rules.words[i];
         if (word.size > 0 && (word.data[0] == '>' || word.data[0] == '<')) {
             acl_password_hash(slice_make(word.data + 1, word.size - 1), hashes[0]);
             word = marked_hash(ctx->arena, word.data[0] == '>' ? '#' : '!', hashes[0]);
         }
         argv[argc++] = word;
     }
-    struct slice *rules = argv + 3 + options;
-    uint32_t others =
-        options > 0 ? acl_marked_forms(ctx->host->acl, rules, ctx->argc - 3, hashes) : 0;
-    memmove(rules + others, rules, (ctx->argc - 3) * sizeof(*rules));
-    for (uint32_t i = 0; i < others; i++) {
-        rules[i] = marked_hash(ctx->arena, '!', hashes[i]);
-    }
-    copy->argc = argc + others;
+    copy->argc = argc;
     copy->argv = argv;
 }
 
@@ -147,8 +164,8 @@ static bool rules_apply(struct command_ctx *ctx, struct acl_users *users, struct
         }
         (void)acl_words_add(&options, hash, 0);
     }
-    bool is_good =
-        acl_default_apply(users, &reading, &options, ctx->argv + at, ctx->argc - at, error);
+    struct rule_list rules = rules_from(ctx, at, options.count > 0);
+    bool is_good = acl_default_apply(users, &reading, &options, rules.words, rules.count, error);
     acl_words_clear(&options);
     return is_good;
 }

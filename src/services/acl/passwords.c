@@ -75,11 +75,16 @@ uint32_t acl_option_hashes(const struct acl *acl, char out[ACL_OPTIONS][ACL_HASH
 
 static bool rules_remove(const struct slice *rules, uint32_t count, const char *hash)
 {
-    char rule[1 + ACL_HASH_DIGITS] = "!";
-    memcpy(rule + 1, hash, ACL_HASH_DIGITS);
     bool is_found = false;
     for (uint32_t i = 0; i < count && !is_found; i++) {
-        is_found = slice_equal(rules[i], slice_make(rule, sizeof(rule)));
+        if (slice_begins(rules[i], "<")) {
+            char named[ACL_HASH_DIGITS];
+            acl_password_hash(slice_make(rules[i].data + 1, rules[i].size - 1), named);
+            is_found = slice_equal(hash_text(named), hash_text(hash));
+        } else if (slice_begins(rules[i], "!")) {
+            is_found =
+                slice_equal(slice_make(rules[i].data + 1, rules[i].size - 1), hash_text(hash));
+        }
     }
     return is_found;
 }
@@ -93,7 +98,7 @@ uint32_t acl_marked_forms(const struct acl *acl, const struct slice *rules, uint
     for (uint32_t i = 0; i < valid; i++) {
         const struct option *option = &options[i];
         bool is_listed = found > 0 && memcmp(out[0], option->hash, ACL_HASH_DIGITS) == 0;
-        if (rules_remove(rules, count, option->shown) &&
+        if (option->is_marked && rules_remove(rules, count, option->shown) &&
             !rules_remove(rules, count, option->hash) && !is_listed) {
             memcpy(out[found++], option->hash, ACL_HASH_DIGITS);
         }
