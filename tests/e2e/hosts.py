@@ -48,6 +48,7 @@ def is_permitted():
 def enter():
     """Starts this program again with a network of its own; SkipTest when that is not permitted."""
     if os.environ.get(ENTERED):
+        ip("link", "set", "lo", "up")
         return
     if not is_permitted():
         raise unittest.SkipTest("network namespaces are not permitted here (root is needed)")
@@ -81,7 +82,6 @@ class HostNode(cluster.Node):
 
 class HostCluster(cluster.Quick):
     def __init__(self, count, *options):
-        ip("link", "set", "lo", "up")
         for name, value in SYSCTLS.items():
             with open(f"/proc/sys/{name}", "w", encoding="ascii") as file:
                 file.write(value)
