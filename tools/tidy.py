@@ -33,6 +33,7 @@ LONG_FUNCTIONS = {
 # end of a file's name -> why it may have longer lines
 LONG_LINES = {
     "commands.def": "a table: one row a command",
+    "figures.def": "a table: one row a figure",
     "src/base/limits.h": "a table: one row a bound",
 }
 

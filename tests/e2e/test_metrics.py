@@ -107,6 +107,32 @@ class Metrics(harness.TestCase):
                    if name.startswith(family[:-3] % "bucket")]
         self.assertEqual(buckets, sorted(buckets))
 
+    def test_the_reference_names_what_is_served(self):
+        with open(f"{harness.ROOT}/docs/reference/FIGURES.md", encoding="utf-8") as file:
+            rows = [line.split("|")[1:4] for line in file
+                    if line.startswith("| ") and "| meaning |" not in line]
+        info, metrics, stats = (re.findall("`(.*?)`", "".join(cells)) for cells in zip(*rows))
+        self.assertEqual(len(info), len(set(info)))
+        known = re.sub(r"<\w+>", ".+", "|".join(info)).replace("[_human]", "(_human)?")
+        self.server.command("SET", "k", "v")
+        text = self.server.command("INFO", "everything", "checkup").decode()
+        self.assertEqual([name for name in re.findall(r"(?m)^(.+?):", text)
+                          if not re.fullmatch(known, name)], [])
+
+        samples, types = parse(get(self.port, "/metrics")[2])
+        self.assertCountEqual([name for name in types if not name.startswith("minidb_index_")],
+                              [name.partition("{")[0] for name in metrics])
+        labelled = {re.sub(r'_(bucket|sum|count)(?={)|(,le)?=".*?"', "", one) for one in samples}
+        self.assertEqual(labelled - set(metrics), set())
+
+        with socket.create_connection(("127.0.0.1", self.server.port), 30) as connection:
+            connection.sendall(b'{"command": "STATS"}\n')
+            served = json.loads(connection.makefile().readline())["data"]
+        del served["commands"]
+        self.assertCountEqual(stats, [
+            path for name, value in served.items()
+            for path in ([f"{name}.{k}" for k in value] if isinstance(value, dict) else [name])])
+
     def test_promtool_finds_nothing(self):
         result = promtool("check", "metrics", text=get(self.port, "/metrics")[2])
         if result is None:

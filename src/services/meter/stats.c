@@ -1,7 +1,7 @@
 /*
  * stats.c — percentiles out of power-of-two histograms, and the table of error code words.
  *
- * Read next: cmd_info.c, cmd_stats.c.
+ * Read next: services/stats/figures.def.
  */
 #include "services/meter/stats.h"
 

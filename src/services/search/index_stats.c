@@ -62,13 +62,18 @@ static void row_fill(struct row *row, const struct local_index *index)
 }
 
 /* For a moment a node may have two indexes of one name. */
+static bool is_current(const struct indexes *indexes, const struct local_index *index)
+{
+    return indexes_find(indexes, index->schema->name) == index;
+}
+
 static struct rows rows_of(const struct indexes *indexes)
 {
     uint32_t count = indexes != NULL ? indexes_count(indexes) : 0;
     struct rows rows = { .all = mem_alloc((count + 1) * sizeof(struct row)) };
     for (uint32_t i = 0; i < count; i++) {
         const struct local_index *index = indexes_at(indexes, i);
-        if (indexes_find(indexes, index->schema->name) == index) {
+        if (is_current(indexes, index)) {
             row_fill(&rows.all[rows.count++], index);
         }
     }
@@ -83,13 +88,22 @@ static void rows_free(struct rows *rows)
     mem_free(rows->all);
 }
 
+struct index_total index_stats_total(const struct indexes *indexes)
+{
+    struct index_total total = { 0 };
+    if (indexes != NULL) {
+        for (uint32_t i = 0; i < indexes_count(indexes); i++) {
+            total.count += is_current(indexes, indexes_at(indexes, i));
+        }
+        total.bytes = indexes_bytes(indexes);
+        total.walked_keys = indexes_walked_keys(indexes);
+    }
+    return total;
+}
+
 void index_stats_info(const struct indexes *indexes, struct buffer *out)
 {
     struct rows rows = rows_of(indexes);
-    buffer_printf(out, "search_number_of_indexes:%u\r\nsearch_used_memory_indexes:%" PRIu64 "\r\n",
-                  rows.count, indexes != NULL ? indexes_bytes(indexes) : 0);
-    buffer_printf(out, "search_walked_keys:%" PRIu64 "\r\n",
-                  indexes != NULL ? indexes_walked_keys(indexes) : 0);
     for (uint32_t i = 0; i < rows.count; i++) {
         buffer_printf(out, "search_index%u:name=%s", i, rows.all[i].name.data);
         for (enum figure figure = 0; figure < FIGURES; figure++) {

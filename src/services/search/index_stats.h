@@ -12,7 +12,12 @@ struct reply;
 /* Percent-encoded, so that it is one printable word. */
 void index_name_write(const struct local_index *index, struct buffer *out);
 
-/* The lines of INFO search. */
+struct index_total {
+    uint64_t count, bytes, walked_keys;
+};
+
+struct index_total index_stats_total(const struct indexes *indexes);
+/* Appends a line of INFO for each index. */
 void index_stats_info(const struct indexes *indexes, struct buffer *out);
 void index_stats_metrics(const struct indexes *indexes, struct buffer *out);
 /* An array for the status page. */

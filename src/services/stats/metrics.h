@@ -1,8 +1,7 @@
 /*
- * metrics.h — the node in figures, for Prometheus.
+ * metrics.h — the figures of figures.def for Prometheus.
  *
- * All of it is read from what INFO and STATS read.  Nothing is counted for it, so nothing costs
- * anything between two questions.  Of keys and values there is nothing in it.
+ * They tell no values, and no keys without metrics-name-keys.
  */
 #pragma once
 

@@ -12,14 +12,12 @@
  *   slow       [{command, microseconds, part: its longest, groups, time}], newest first
  *   commands   {name: [calls, microseconds]} of those that have run
  *   contended  [{key, waits}]; null without metrics-name-keys
- *   and figures of their own
+ *   figures    {name: number} of the rows in figures.def that have a name for the page
  */
 #include "services/stats/status.h"
 
-#include "services/admin/admin.h"
 #include "services/search/index_stats.h"
-#include "services/standby/standby.h"
-#include "storage/kv/whole_size.h"
+#include "services/stats/figures.h"
 
 enum { MOVES_SHOWN = 64, SLOW_SHOWN = 16 };
 
@@ -162,103 +160,41 @@ static void contended_write(struct reply *reply, const struct host_facts *facts)
     }
 }
 
-static void figures_write(struct reply *reply, struct host *host, const struct host_facts *facts)
-{
-    struct host_moves moves = { 0 };
-    struct kv_stats keys = keyspace_stats(host->keyspace);
-    const struct server_stats *server = server_stats(host->server);
-    host->control->moves(host->cluster, &moves);
-    reply_field_text(reply, "waiting_for", moves.waiting_for);
-    const struct {
-        const char *name;
-        uint64_t value;
-    } figures[] = {
-        { "commands_processed", facts->commands_processed },
-        { "bytes_in", server->bytes_in },
-        { "bytes_out", server->bytes_out },
-        { "clients", server->clients },
-        { "errors", host->meter->errors.total },
-        { "hits", facts->hits },
-        { "misses", facts->misses },
-        { "keys", keys.keys },
-        { "dataset_bytes", keyspace_whole_bytes(host->keyspace) },
-        { "memory_used", facts->memory_used },
-        { "memory_resident", facts->memory_resident },
-        { "memory_limit", facts->memory_limit_effective },
-        { "max_data", facts->tier.max_data_effective },
-        { "max_data_used", facts->tier.used },
-        { "data_bytes", facts->tier.data_bytes },
-        { "cold_bytes", facts->tier.cold_bytes },
-        { "unsaved_bytes", facts->tier.unsaved_bytes },
-        { "writes_wait", facts->tier.writes_wait },
-        { "tier_lookups", facts->tier.lookups },
-        { "tier_misses", facts->tier.misses },
-        { "cold_reads", facts->tier.reads },
-        { "cold_read_microseconds", facts->tier.read_us },
-        { "cpu_microseconds", facts->cpu_user_us + facts->cpu_system_us },
-        { "millicores", facts->millicores },
-        { "memory_of_machine", facts->system_memory },
-        { "log_pending_bytes", facts->aof_pending_bytes },
-        { "log_disk_bytes", facts->aof_disk_bytes },
-        { "log_sync_microseconds", facts->aof_sync_last_us },
-        { "disk_full", facts->disk_full },
-        { "disk_stalled", facts->disk_stalled },
-        { "faults", facts->faults },
-        { "snapshot_running", facts->snapshot_running },
-        { "snapshot_ok", facts->snapshot_last_ok },
-        { "snapshot_time", facts->snapshot_last_ms / 1000 },
-        { "groups", facts->groups },
-        { "txn_writes", facts->txn.writes },
-        { "txn_pipelined", facts->txn.pipelined },
-        { "txn_reads", facts->txn.reads },
-        { "txn_groups", facts->txn.groups },
-        { "txn_microseconds", facts->txn.time_us },
-        { "txn_repeats", facts->txn.repeats },
-        { "txn_lock_waits", facts->txn.waits },
-        { "moving_partitions", moves.running },
-        { "waiting_partitions", moves.waiting },
-        { "moving_bytes_left", moves.bytes_left },
-        { "moving_bytes_per_second", moves.bytes_per_second },
-    };
-    reply_text(reply, "figures");
-    reply_map(reply, ARRAY_COUNT(figures));
-    for (uint32_t i = 0; i < ARRAY_COUNT(figures); i++) {
-        reply_field_integer(reply, figures[i].name, figures[i].value);
-    }
-}
-
 void status_write(struct host *host, const char *trouble, struct buffer *out)
 {
-    struct host_facts facts = host_facts(host, FACTS_ALL);
+    struct reading now;
+    reading_begin(&now, host, /* ctx= */ NULL, FACTS_ALL);
     struct reply reply;
     reply_begin(&reply, PROTOCOL_JSON, out, slice_make(NULL, 0));
     reply_map(&reply, 19);
-    reply_field_text(&reply, "node", facts.node_id);
-    reply_field_text(&reply, "version", facts.version);
+    reply_field_text(&reply, "node", now.facts.node_id);
+    reply_field_text(&reply, "version", now.facts.version);
     reply_field_text(&reply, "cluster_version", version_name(host->keyspace->cluster_version).text);
     const char *advice = host->keyspace->upgrade_advice;
     reply_field_text(&reply, "upgrade", advice != NULL ? advice : "");
     reply_field_text(&reply, "trouble", trouble);
-    reply_field_text(&reply, "split", facts.split);
-    reply_field_integer(&reply, "time_ms", facts.now_ms);
-    reply_field_integer(&reply, "uptime_seconds", (facts.now_ms - facts.started_ms) / 1000);
-    struct standby_record standby = standby_here(host->keyspace);
+    reply_field_text(&reply, "split", now.facts.split);
+    reply_field_integer(&reply, "time_ms", now.facts.now_ms);
+    reply_field_integer(&reply, "uptime_seconds", (now.facts.now_ms - now.facts.started_ms) / 1000);
     reply_text(&reply, "standby");
-    standby_reply(&reply, &standby, facts.now_ms);
+    standby_reply(&reply, reading_standby(&now), now.facts.now_ms);
     nodes_write(&reply, host);
     partitions_write(&reply, host);
     moves_write(&reply, host);
     slow_write(&reply, &host->meter->slowlog);
     commands_write(&reply, host->meter->commands);
-    contended_write(&reply, &facts);
+    contended_write(&reply, &now.facts);
     reply_text(&reply, "spanning");
-    if (facts.metrics_name_keys) {
+    if (now.facts.metrics_name_keys) {
         span_prefixes_write(&host->meter->spanning, &reply);
     } else {
         reply_null(&reply);
     }
     reply_text(&reply, "indexes");
     index_stats_status(host->keyspace->indexes, &reply);
-    figures_write(&reply, host, &facts);
+    reply_field_text(&reply, "waiting_for", reading_moves(&now)->waiting_for);
+    reply_text(&reply, "figures");
+    figures_reply(&now, VIEW_PAGE, "", /* more= */ 0, &reply);
     reply_end(&reply);
+    reading_end(&now);
 }
