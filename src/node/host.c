@@ -95,11 +95,9 @@ static void facts_of_usage(const struct node *node, struct host_facts *out)
 
 static void facts_of_checkup(const struct node *node, struct host_checkup *out)
 {
-    struct io_file_op op = { .kind = IO_FILE_FREE_SPACE, .path = node->config->data_dir };
-    int64_t free_bytes = node->config->appendonly ? io_file_run(node->io, &op) : -1;
     uint64_t backup_ms = node->host.backup_ms;
     uint64_t age_ms = node->shard.now_ms > backup_ms ? node->shard.now_ms - backup_ms : 0;
-    out->disk_free_bytes = free_bytes >= 0 ? free_bytes : -1;
+    out->disk_free_bytes = free_space_bytes(&node->free_space);
     out->backup_age_s = backup_ms != 0 ? (int64_t)(age_ms / 1000) : -1;
     out->is_virtual = io_is_virtual(node->io);
     out->secret_bytes = strlen(node->config->cluster_secret);

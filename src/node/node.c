@@ -233,7 +233,9 @@ static uint32_t handle_events(struct node *node)
     uint32_t count = 0;
     while (count < EVENTS_MAX && io_next(node->io, &event)) {
         count++;
-        if (UNLIKELY(event.kind == IO_EVENT_FILE) && scrub_take_event(&node->scrub, &event)) {
+        if (UNLIKELY(event.kind == IO_EVENT_FILE) &&
+            (scrub_take_event(&node->scrub, &event) ||
+             free_space_take_event(&node->free_space, &event))) {
             continue;
         }
         if (event.owner == node->shard.aof) {
@@ -569,6 +571,7 @@ static void housekeeping(struct node *node, uint64_t now_ns)
     demand_step(&node->cluster, node->container.machine_bytes);
     audit_tick(&node->audit, shard->timer_ms);
     note_disk_full(node);
+    free_space_tick(&node->free_space, node->io, now_ns);
     node_tls_tick(node, now_ns);
     note_faults(node);
     upgrade_step(&node->cluster);
@@ -632,18 +635,18 @@ bool node_name_crash(struct node *node)
     return poison_name_current(&node->dispatch);
 }
 
-/* Waits until no operation of the snapshot writer, of relief, of the scrub, of a copy or of the
- * tier is under way: their memory must outlive them. */
+/* Waits until these modules have no file operation under way: their memory must outlive it. */
 static void drain_files(struct node *node)
 {
     struct snapshot_writer *writer = node->snapshots.writer;
     while ((writer != NULL && snapshot_writer_is_busy(writer)) || relief_is_busy(&node->relief) ||
            scrub_is_busy(&node->scrub) || data_copy_is_busy(node->cluster.forks.copy) ||
-           node->tier.files.busy > 0) {
+           node->tier.files.busy > 0 || node->free_space.is_measuring) {
         io_wait(node->io, io_clock_ns(node->io) + NS_PER_S);
         struct io_event event;
         while (io_next(node->io, &event)) {
             if (scrub_take_event(&node->scrub, &event) ||
+                free_space_take_event(&node->free_space, &event) ||
                 data_copy_take_event(node->cluster.forks.copy, &event)) {
                 continue;
             }

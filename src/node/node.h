@@ -19,6 +19,7 @@
 #include "config/config.h"
 #include "control/cluster.h"
 #include "node/container.h"
+#include "node/free_space.h"
 #include "node/sentinel.h"
 #include "node/stop.h"
 #include "node/users_file.h"
@@ -85,6 +86,7 @@ struct node {
     struct expiry expiry;
     struct tier tier; /* with the shard */
     struct container container;
+    struct free_space free_space;
     struct node_rates rates;
     char told_reason[READINESS_REASON_BYTES]; /* why it is not ready, as the manager knows */
     bool has_shard, is_serving;

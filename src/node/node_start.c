@@ -376,6 +376,9 @@ void node_open_pipeline(struct node *node)
         catalog_peers_init(&node->front.catalog, &node->shard);
         node->front.index_sync = index_sync_new(dispatch, node->log);
         host_init(node);
+        if (node->config->appendonly) {
+            free_space_start(&node->free_space, node->io, node->config->data_dir);
+        }
         node->audit.log = node->log;
         audit_tick(&node->audit, node->shard.timer_ms);
         host_users_init(node);

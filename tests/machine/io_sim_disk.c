@@ -99,6 +99,10 @@ static void done_push(struct sim_io *io, struct io_file_op *op)
 static uint64_t op_delay_draw(struct sim_io *io, const struct io_file_op *op)
 {
     const struct sim_options *options = &io->world->options;
+    if (op->kind == IO_FILE_FREE_SPACE && (op->flags & IO_FILE_BULK) != 0) {
+        /* Nodes ask this periodically, which is not to shift the luck of their other operations. */
+        return options->disk_min_ns;
+    }
     struct prng *prng = &io->node->disk.prng;
     uint64_t delay_ns = sim_delay_draw(prng, options->disk_min_ns, options->disk_mean_ns);
     if (sim_happens(prng, options->disk_stall_ppm)) {

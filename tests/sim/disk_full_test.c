@@ -115,4 +115,29 @@ TEST(a_write_is_refused_when_no_successor_takes_over)
     several_free(&nodes);
 }
 
+static bool shows_no_space(struct machine *machine)
+{
+    bool in_info = strstr(ASK(machine, "INFO", "checkup"), "disk_free_bytes:0\r") != NULL;
+    CHECK(strstr(machine->answer.data, "disk_free_bytes:") != NULL);
+    CHECK_EQ(strstr(ASK(machine, "CLUSTER", "REPORT"), "disk_free_bytes 0 ") != NULL, in_info);
+    return in_info;
+}
+
+/* A command that asked the disk itself would know of a change between two measurements. */
+TEST(free_space_is_measured_off_the_loop_also_without_writes)
+{
+    struct several nodes = three_new(6, "1");
+    CHECK(!shows_no_space(nodes.first));
+    const struct node *node = nodes.first->minidb;
+    wait_ms(&nodes, (node->free_space.due_ns + SECOND - io_clock_ns(node->io)) / 1000000);
+    sim_disk_capacity_set(nodes.first->node, 0);
+    CHECK(!shows_no_space(nodes.first));
+    wait_ms(&nodes, 6000);
+    CHECK(shows_no_space(nodes.first));
+    sim_disk_capacity_set(nodes.first->node, UINT64_MAX);
+    wait_ms(&nodes, 6000);
+    CHECK(!shows_no_space(nodes.first));
+    several_free(&nodes);
+}
+
 TEST_MAIN

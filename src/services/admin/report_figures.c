@@ -18,19 +18,14 @@ static const char *const names[FIGURES] = {
 
 void report_figures_write(struct host *host, struct buffer *out)
 {
-    struct host_facts facts = host_facts(host, FACTS_USAGE);
-    /* A file system that hangs is not asked, or the node's loop could hang with it. */
-    struct host_checkup checkup = { .disk_free_bytes = -1, .backup_age_s = -1 };
-    if (!facts.disk_stalled) {
-        checkup = host_facts(host, FACTS_CHECKUP).checkup;
-    }
+    struct host_facts facts = host_facts(host, FACTS_USAGE | FACTS_CHECKUP);
     const int64_t values[FIGURES] = {
         [TIME] = (int64_t)facts.now_ms,
         [CPU] = (int64_t)(facts.cpu_user_us + facts.cpu_system_us),
         [HITS] = (int64_t)facts.hits,
         [MISSES] = (int64_t)facts.misses,
-        [DISK_FREE] = checkup.disk_free_bytes,
-        [BACKUP_AGE] = checkup.backup_age_s,
+        [DISK_FREE] = facts.checkup.disk_free_bytes,
+        [BACKUP_AGE] = facts.checkup.backup_age_s,
     };
     /* The width is fixed, so that the size of a report does not depend on its figures. */
     for (enum figure at = 0; at < FIGURES; at++) {

@@ -40,7 +40,7 @@ enum facts_wanted {
     FACTS_SESSIONS = 1 << 1, /* session_clients and sessions_*: of each partition */
     FACTS_GROUPS = 1 << 2,   /* readiness, split*, raft_*, forks_aside and term: of each group */
     FACTS_ALL = FACTS_USAGE | FACTS_SESSIONS | FACTS_GROUPS,
-    /* `checkup` asks the file system and reads /proc, so it is no part of FACTS_ALL. */
+    /* `checkup` reads /proc/cpuinfo, so it is no part of FACTS_ALL. */
     FACTS_CHECKUP = 1 << 3,
 };
 
