@@ -9,16 +9,15 @@
 
 enum { SECTIONS_MAX = 32 };
 
-/* These are the sections that a request asks for, with the flags and facts of all of them. */
+/* These are the sections that a request asks for, and the facts that they need. */
 struct selection {
     const struct figure_section *sections[SECTIONS_MAX];
     uint32_t count;
-    enum info_flags flags;
     enum facts_wanted facts;
 };
 
 /* The word ends with a NUL.  Its size spares most of the comparisons. */
-static bool is_named(const struct command_ctx *ctx, struct slice word)
+static ALWAYS_INLINE bool is_named(const struct command_ctx *ctx, struct slice word)
 {
     for (uint32_t i = 1; i < ctx->argc; i++) {
         if (ctx->argv[i].size == word.size && args_is(ctx, i, word.data)) {
@@ -28,20 +27,21 @@ static bool is_named(const struct command_ctx *ctx, struct slice word)
     return false;
 }
 
-static struct selection selection_of(const struct command_ctx *ctx)
+/* Only sections with all the `required` flags are considered. */
+static struct selection selection_of(const struct command_ctx *ctx, uint32_t required)
 {
     bool is_sentinel = conn_port_kind(ctx->conn) == PORT_SENTINEL;
+    required |= is_sentinel ? INFO_SENTINEL : 0;
+    uint32_t forbidden = is_sentinel ? 0 : INFO_NO_OTHER_PORT;
     uint32_t sets = ctx->argc == 1 || is_named(ctx, slice_from("default")) ? INFO_DEFAULT : 0;
     sets |= is_named(ctx, slice_from("all")) ? INFO_ALL : 0;
     sets |= is_named(ctx, slice_from("everything")) ? INFO_EVERYTHING : 0;
     struct selection selection = { .count = 0 };
     for (const struct figure_section *one = figure_sections; one->figures != NULL; one++) {
-        bool is_on_port = is_sentinel ? (one->flags & INFO_SENTINEL) != 0
-                                      : (one->flags & INFO_NO_OTHER_PORT) == 0;
-        if (is_on_port && ((one->flags & sets) != 0 || is_named(ctx, one->title))) {
+        if ((one->flags & (required | forbidden)) == required &&
+            ((one->flags & sets) != 0 || is_named(ctx, one->title))) {
             ASSERT(selection.count < SECTIONS_MAX);
             selection.sections[selection.count++] = one;
-            selection.flags |= one->flags;
             selection.facts |= one->facts;
         }
     }
@@ -99,7 +99,7 @@ void info_command(struct command_ctx *ctx)
     if (ctx->caller != NULL) {
         ctx->conn = NULL; /* With ON, the caller's own node answers like the others. */
     }
-    struct selection selection = selection_of(ctx);
+    struct selection selection = selection_of(ctx, /* required= */ 0);
     struct buffer text = { 0 };
     struct reading now;
     reading_begin(&now, ctx->host, ctx, selection.facts);
@@ -113,7 +113,7 @@ void info_command(struct command_ctx *ctx)
 bool info_waits(struct host *host, struct conn *conn, uint32_t argc, const struct slice *argv)
 {
     struct command_ctx ctx = { .conn = conn, .argc = argc, .argv = argv };
-    return conn_is_authenticated(conn) && (selection_of(&ctx).flags & INFO_CENSUS) != 0 &&
+    return conn_is_authenticated(conn) && selection_of(&ctx, INFO_CENSUS).count > 0 &&
            !on_is_named(command_at(COMMAND_ID_info), argc, argv) &&
            host->view->census_awaits(host->cluster, conn);
 }
