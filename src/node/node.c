@@ -235,7 +235,8 @@ static uint32_t handle_events(struct node *node)
         count++;
         if (UNLIKELY(event.kind == IO_EVENT_FILE) &&
             (scrub_take_event(&node->scrub, &event) ||
-             free_space_take_event(&node->free_space, &event))) {
+             free_space_take_event(&node->free_space, &event) ||
+             data_dir_take_event(node->cluster.data_dir, &event))) {
             continue;
         }
         if (event.owner == node->shard.aof) {
@@ -510,16 +511,13 @@ static void note_clock(struct node *node)
 static void note_segment(struct node *node)
 {
     uint64_t segment = aof_stats(node->shard.aof).segment_number;
-    if (node->cluster.data_dir == NULL || segment == 0 || segment == node->segment_recorded) {
+    if (node->cluster.data_dir == NULL || segment == 0) {
         return; /* 0: it had no room for one yet */
     }
     node->cluster.meta.aof_segment = segment;
-    int written = cluster_meta_write(&node->cluster);
-    if (written == 0) {
-        node->segment_recorded = segment;
-    } else {
-        log_event(node->log, LOG_WARN, "meta_write_failed", LOG_SELDOM,
-                  LOG_ERRNO("error", written));
+    if (!data_dir_note_segment(node->cluster.data_dir, segment)) {
+        int written = cluster_meta_write(&node->cluster);
+        (void)written; /* it is logged, and tried again */
     }
 }
 
@@ -641,12 +639,14 @@ static void drain_files(struct node *node)
     struct snapshot_writer *writer = node->snapshots.writer;
     while ((writer != NULL && snapshot_writer_is_busy(writer)) || relief_is_busy(&node->relief) ||
            scrub_is_busy(&node->scrub) || data_copy_is_busy(node->cluster.forks.copy) ||
-           node->tier.files.busy > 0 || node->free_space.is_measuring) {
+           node->tier.files.busy > 0 || node->free_space.is_measuring ||
+           data_dir_is_busy(node->cluster.data_dir)) {
         io_wait(node->io, io_clock_ns(node->io) + NS_PER_S);
         struct io_event event;
         while (io_next(node->io, &event)) {
             if (scrub_take_event(&node->scrub, &event) ||
                 free_space_take_event(&node->free_space, &event) ||
+                data_dir_take_event(node->cluster.data_dir, &event) ||
                 data_copy_take_event(node->cluster.forks.copy, &event)) {
                 continue;
             }

@@ -104,10 +104,9 @@ struct node {
     uint64_t next_tick_ns;
     uint64_t started_ms;
     uint64_t memory_used, memory_peak;
-    uint64_t keys_bytes;       /* what the partitions had allocated in the last iteration */
-    uint8_t memory_percent;    /* of maxmemory (leader_hints_percent) */
-    uint32_t lingered;         /* iterations that the log's write has waited for more */
-    uint64_t segment_recorded; /* newest AOF segment that the meta file names */
+    uint64_t keys_bytes;    /* what the partitions had allocated in the last iteration */
+    uint8_t memory_percent; /* of maxmemory (leader_hints_percent) */
+    uint32_t lingered;      /* iterations that the log's write has waited for more */
     char meet_seed[96]; /* CLUSTER MEET: when it has stopped it begins anew, as one that joins */
     char error[512];    /* why it could not go on after node_start */
     char run_id[41];

@@ -22,8 +22,8 @@ static bool matches(const char *name, const char *pattern)
 
 static bool is_the_nodes(const char *name)
 {
-    return matches(name, "meta-[ab]") || matches(name, "meta.tmp") || matches(name, "aof-*") ||
-           matches(name, "snap-*") || matches(name, "backlog");
+    return matches(name, "meta-[ab]") || matches(name, "meta.tmp") || matches(name, "meta.next") ||
+           matches(name, "aof-*") || matches(name, "snap-*") || matches(name, "backlog");
 }
 
 static int64_t at_path(struct io *io, enum io_file_kind kind, const char *path, const char *to)

@@ -74,6 +74,21 @@ struct copy {
     struct data_dir_meta meta;
 };
 
+/* A worker writes this copy, one operation after the other, into its own temporary file. */
+struct note {
+    /* `op` is under way. */
+    bool is_busy;
+    /* data_dir_write has been called since, so this copy is out of date. */
+    bool is_overtaken;
+    bool has_failed;
+    /* It replaces the copy with this index. */
+    unsigned older;
+    struct copy copy;
+    struct buffer bytes;
+    struct io_file_op op;
+    char path[PATH_BYTES_MAX + NAME_BYTES_MAX], path_to[PATH_BYTES_MAX + NAME_BYTES_MAX];
+};
+
 struct data_dir {
     struct io *io;
     char path[PATH_BYTES_MAX];
@@ -84,6 +99,7 @@ struct data_dir {
     struct buffer users;
     bool has_new_users;        /* a copy may have others */
     uint64_t users_generation; /* of the copy that they were read from */
+    struct note note;
 };
 
 static int64_t dir_look(struct data_dir *dir);
@@ -198,6 +214,8 @@ void data_dir_close(struct data_dir *dir)
         if (dir->lock >= 0) {
             (void)run(dir, (struct io_file_op){ .kind = IO_FILE_CLOSE, .file = dir->lock });
         }
+        ASSERT(!dir->note.is_busy);
+        buffer_free(&dir->note.bytes);
         buffer_free(&dir->users);
         mem_free(dir);
     }
@@ -619,6 +637,18 @@ static int copy_write(struct data_dir *dir, unsigned i, const struct copy *copy)
     return (int)result;
 }
 
+/* After this, a note cannot replace a copy any more: its rename has happened, or finds no file. */
+static int note_overtake(struct data_dir *dir)
+{
+    struct note *note = &dir->note;
+    note->is_overtaken = true;
+    if (!note->is_busy || note->op.kind != IO_FILE_RENAME || MUTANT(MUT_NOTE_RENAMES_LATE)) {
+        return 0;
+    }
+    int64_t result = run(dir, (struct io_file_op){ .kind = IO_FILE_UNLINK, .path = note->path });
+    return result == -ENOENT ? 0 : (int)result;
+}
+
 int data_dir_write(struct data_dir *dir, const struct data_dir_meta *meta)
 {
     ASSERT(!dir->read_only);
@@ -639,7 +669,10 @@ int data_dir_write(struct data_dir *dir, const struct data_dir_meta *meta)
      * let in a user who is gone. */
     bool is_other_fit = is_good[0] && is_good[1] && !dir->has_new_users &&
                         copies[older ^ 1u].meta.cluster_version == meta->cluster_version;
-    int result = copy_write(dir, older, &copy);
+    int result = note_overtake(dir);
+    if (result == 0) {
+        result = copy_write(dir, older, &copy);
+    }
     if (result < 0 || is_other_fit) {
         return result;
     }
@@ -647,4 +680,87 @@ int data_dir_write(struct data_dir *dir, const struct data_dir_meta *meta)
     result = copy_write(dir, older ^ 1u, &copy);
     dir->has_new_users &= result < 0;
     return result;
+}
+
+/* ── noting a segment ────────────────────────────────────────────────────────────────────────── */
+
+static void note_submit(struct data_dir *dir, struct io_file_op op)
+{
+    op.flags |= IO_FILE_BULK;
+    op.owner = &dir->note;
+    dir->note.op = op;
+    dir->note.is_busy = true;
+    io_file_submit(dir->io, &dir->note.op);
+}
+
+bool data_dir_note_segment(struct data_dir *dir, uint64_t segment)
+{
+    ASSERT(!dir->read_only);
+    struct note *note = &dir->note;
+    const struct copy *copies = dir->copies;
+    unsigned older = copies[0].generation > copies[1].generation;
+    if (note->is_busy || copies[older ^ 1u].meta.aof_segment == segment) {
+        return true;
+    }
+    if ((note->has_failed && !note->is_overtaken) || dir->has_new_users ||
+        copies[0].check != COPY_GOOD || copies[1].check != COPY_GOOD) {
+        return false;
+    }
+    note->is_overtaken = note->has_failed = false;
+    note->older = older;
+    note->copy = copies[older ^ 1u];
+    note->copy.generation += 1;
+    note->copy.meta.aof_segment = segment;
+    note_submit(dir, (struct io_file_op){ .kind = IO_FILE_OPEN,
+                                          .path = path_of(dir, note->path, "meta.next"),
+                                          .flags = IO_FILE_RDWR | IO_FILE_CREATE | IO_FILE_TRUNC });
+    return true;
+}
+
+static void note_write(struct data_dir *dir, int file, uint64_t birth)
+{
+    struct note *note = &dir->note;
+    note->bytes.size = 0;
+    copy_encode(&note->copy, buffer_slice(&dir->users), birth + note->copy.meta.stays_copy,
+                &note->bytes);
+    note_submit(dir, (struct io_file_op){ .kind = IO_FILE_WRITE,
+                                          .flags = IO_FILE_THEN_SYNC,
+                                          .file = file,
+                                          .data = note->bytes.data,
+                                          .size = note->bytes.size });
+}
+
+bool data_dir_take_event(struct data_dir *dir, const struct io_event *event)
+{
+    if (dir == NULL || event->kind != IO_EVENT_FILE || event->owner != &dir->note) {
+        return false;
+    }
+    struct note *note = &dir->note;
+    const struct io_file_op done = note->op;
+    ASSERT(note->is_busy);
+    note->is_busy = false;
+    note->has_failed |= done.result < 0 && done.kind != IO_FILE_BIRTH;
+    bool counts = !note->has_failed && !note->is_overtaken && !dir->has_new_users;
+    if (done.kind == IO_FILE_OPEN && done.result >= 0) {
+        note_submit(dir, (struct io_file_op){ .kind = IO_FILE_BIRTH, .file = (int)done.result });
+    } else if (done.kind == IO_FILE_BIRTH) {
+        note_write(dir, done.file, done.result > 0 ? (uint64_t)done.result : 0);
+    } else if (done.kind == IO_FILE_WRITE) {
+        note_submit(dir, (struct io_file_op){ .kind = IO_FILE_CLOSE, .file = done.file });
+    } else if (done.kind == IO_FILE_CLOSE && counts) {
+        (void)path_of(dir, note->path_to, COPY_NAMES[note->older]);
+        note_submit(dir, (struct io_file_op){ .kind = IO_FILE_RENAME,
+                                              .path = note->path,
+                                              .path_to = note->path_to });
+    } else if (done.kind == IO_FILE_RENAME && counts) {
+        note_submit(dir, (struct io_file_op){ .kind = IO_FILE_SYNC_DIR, .path = dir->path });
+    } else if (done.kind == IO_FILE_SYNC_DIR && counts) {
+        dir->copies[note->older] = note->copy;
+    }
+    return true;
+}
+
+bool data_dir_is_busy(const struct data_dir *dir)
+{
+    return dir != NULL && dir->note.is_busy;
 }

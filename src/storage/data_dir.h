@@ -25,6 +25,7 @@
 #include <stdint.h>
 
 struct io;
+struct io_event;
 
 enum {
     DATA_DIR_ID_MAX = 64,
@@ -86,6 +87,13 @@ enum data_dir_result data_dir_open(struct io *io, const char *path, bool read_on
                                    char *detail, size_t detail_size);
 /* Writes the older copy, syncs file and directory.  < 0: -errno. */
 MUST_USE int data_dir_write(struct data_dir *dir, const struct data_dir_meta *meta);
+/* Has a worker write the newest copy again with this `aof_segment`, unless it has that.  Call it
+ * from time to time.  False: only data_dir_write can do it, as on a full disk. */
+MUST_USE bool data_dir_note_segment(struct data_dir *dir, uint64_t segment);
+/* True: the event belongs to that work.  `dir` may be NULL. */
+bool data_dir_take_event(struct data_dir *dir, const struct io_event *event);
+/* While that work is under way, the directory must not be closed.  `dir` may be NULL. */
+bool data_dir_is_busy(const struct data_dir *dir);
 /* The text of the users (meta/user_list.h): as it was read, or is to be written next.  Borrowed
  * until it is set. */
 struct slice data_dir_users(const struct data_dir *dir);
