@@ -269,6 +269,7 @@ static void relax_sync(struct node *node)
     }
     bool is_lax = node->cluster.meta.is_clustered && config->appendfsync != AOF_SYNC_ALWAYS;
     if (is_lax && !node->cluster.meta.was_lax && cluster_meta_write(&node->cluster) < 0) {
+        node->cluster.meta.was_lax = false;    /* The next try has to write it again. */
         config->appendfsync = AOF_SYNC_ALWAYS; /* the log says why */
     }
 }

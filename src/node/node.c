@@ -514,8 +514,12 @@ static void note_segment(struct node *node)
     if (node->cluster.data_dir == NULL || segment == 0) {
         return; /* 0: it had no room for one yet */
     }
-    node->cluster.meta.aof_segment = segment;
-    if (!data_dir_note_segment(node->cluster.data_dir, segment)) {
+    struct data_dir_meta *meta = &node->cluster.meta;
+    /* After a change to `always`, a new segment shows that the lax writes are synced. */
+    bool is_lax_no_more = segment != meta->aof_segment && meta->was_lax &&
+                          node->config->appendfsync == AOF_SYNC_ALWAYS;
+    meta->aof_segment = segment;
+    if (is_lax_no_more || !data_dir_note_segment(node->cluster.data_dir, segment)) {
         int written = cluster_meta_write(&node->cluster);
         (void)written; /* it is logged, and tried again */
     }

@@ -99,6 +99,8 @@ struct data_dir {
     struct buffer users;
     bool has_new_users;        /* a copy may have others */
     uint64_t users_generation; /* of the copy that they were read from */
+    /* The last data_dir_write has failed, so its caller knows more than the newest copy. */
+    bool is_behind;
     struct note note;
 };
 
@@ -673,6 +675,7 @@ int data_dir_write(struct data_dir *dir, const struct data_dir_meta *meta)
     if (result == 0) {
         result = copy_write(dir, older, &copy);
     }
+    dir->is_behind = result < 0;
     if (result < 0 || is_other_fit) {
         return result;
     }
@@ -702,7 +705,7 @@ bool data_dir_note_segment(struct data_dir *dir, uint64_t segment)
     if (note->is_busy || copies[older ^ 1u].meta.aof_segment == segment) {
         return true;
     }
-    if ((note->has_failed && !note->is_overtaken) || dir->has_new_users ||
+    if ((note->has_failed && !note->is_overtaken) || dir->is_behind || dir->has_new_users ||
         copies[0].check != COPY_GOOD || copies[1].check != COPY_GOOD) {
         return false;
     }
@@ -743,9 +746,9 @@ bool data_dir_take_event(struct data_dir *dir, const struct io_event *event)
     bool counts = !note->has_failed && !note->is_overtaken && !dir->has_new_users;
     if (done.kind == IO_FILE_OPEN && done.result >= 0) {
         note_submit(dir, (struct io_file_op){ .kind = IO_FILE_BIRTH, .file = (int)done.result });
-    } else if (done.kind == IO_FILE_BIRTH) {
+    } else if (done.kind == IO_FILE_BIRTH && counts) {
         note_write(dir, done.file, done.result > 0 ? (uint64_t)done.result : 0);
-    } else if (done.kind == IO_FILE_WRITE) {
+    } else if (done.kind == IO_FILE_BIRTH || done.kind == IO_FILE_WRITE) {
         note_submit(dir, (struct io_file_op){ .kind = IO_FILE_CLOSE, .file = done.file });
     } else if (done.kind == IO_FILE_CLOSE && counts) {
         (void)path_of(dir, note->path_to, COPY_NAMES[note->older]);

@@ -292,6 +292,8 @@ TEST(a_note_that_fails_is_left_to_the_caller)
             note_step(disk, dir, step);
         }
         CHECK(!data_dir_note_segment(dir, 100));
+        CHECK(data_dir_write(dir, &meta) < 0);
+        CHECK(!data_dir_note_segment(dir, 100));
         data_dir_close(dir);
         CHECK_EQ(disk_open_handles(disk), 0);
         disk_free(disk);
