@@ -215,9 +215,9 @@ void load_differs(struct cli_load *load, uint64_t *counter, uint32_t database, s
         load_show_key(key, load->example);
     }
     if (counter == &load->different && load->different < LOAD_LISTED_MAX) {
-        char shown[sizeof(load->example)];
-        load_show_key(key, shown);
-        buffer_printf(&load->different_lines, "  %s in database %u\n", shown, database);
+        buffer_append_text(&load->different_lines, "  ");
+        cli_quote(&load->different_lines, key);
+        buffer_printf(&load->different_lines, " in database %u\n", database);
     }
     *counter += 1;
 }
