@@ -16,7 +16,12 @@ void free_space_start(struct free_space *space, struct io *io, const char *path)
 
 void free_space_tick(struct free_space *space, struct io *io, uint64_t now_ns)
 {
-    if (space->op.path != NULL && !space->is_measuring && now_ns >= space->due_ns) {
+    if (space->op.path == NULL || now_ns < space->due_ns) {
+        return;
+    }
+    if (space->is_measuring) {
+        space->result = -1; /* The disk does not answer. */
+    } else {
         space->is_measuring = true;
         space->due_ns = now_ns + MEASURE_EVERY_NS;
         io_file_submit(io, &space->op);
