@@ -131,6 +131,7 @@ opt_asan    := -Og -g1 -Wno-format-truncation -fsanitize=address,undefined -fno-
 opt_tsan    := -O1 -g -fsanitize=thread -DMINIDB_LIBC_MALLOC
 opt_pgo     := $(opt_release) -flto=auto $(if $(TRAIN),-fprofile-generate -fprofile-update=prefer-atomic,\
                -fprofile-use -fprofile-correction -fprofile-partial-training)
+opt_coverage := $(opt_release)# and tests/coverage/coverage.mk
 fuzz_ubsan  := $(if $(if $(FUZZ_RUNS),$(SOAK),yes),$(comma)undefined)# two fifths of the time to compile
 opt_fuzz    := $(if $(FUZZ_RUNS),-O0,-O1) -g1 -fsanitize=fuzzer-no-link,address$(fuzz_ubsan) -fno-sanitize-recover=all -DMINIDB_SLOW_CHECKS -DMINIDB_LIBC_MALLOC
 ifndef opt_$(VARIANT)

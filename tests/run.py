@@ -54,7 +54,8 @@ def chosen(what, words, names):
     """The tiers to be run, without empty stages."""
     if names:
         is_sanitized = any("san" in word for word in words)
-        each = tests_named(plan.EACH_SANITIZED if is_sanitized else plan.EACH, names)
+        each = tests_named(plan.EACH_GCOV if what == "coverage"
+                           else plan.EACH_SANITIZED if is_sanitized else plan.EACH, names)
         tiers = stages_named([[stage for stage in each if stage.tests]], words)
     else:
         tiers = stages_named(plan.TIERS[what], words)
@@ -100,7 +101,8 @@ def run_asked(asked, results):
     if asked.what in ("test", "all") and not (asked.stages or asked.tests):
         results.clear()
     needs_programs = not asked.tests or any(stage.has_nodes for stage in tiers[0])
-    return run(plan.PROGRAMS if needs_programs else None, tiers, results)
+    programs = plan.GCOV_PROGRAMS if asked.what == "coverage" else plan.PROGRAMS
+    return run(programs if needs_programs else None, tiers, results)
 
 
 def sum_up(results):
@@ -119,7 +121,8 @@ def main():
     asked = parser.parse_args()
     os.chdir(plan.ROOT)
     os.environ.setdefault("ASAN_OPTIONS", "handle_sigill=1")    # the stack of UBSan's traps
-    results = record.Record(plan.ROOT / "build" / "log")
+    logs = "build/coverage/log" if asked.what == "coverage" else "build/log"
+    results = record.Record(plan.ROOT / logs)
     passed, failed, skipped = (sum_up(results) if asked.what == "total"
                                else run_again(results) if asked.what == "failed"
                                else run_asked(asked, results))

@@ -240,6 +240,7 @@ sim: $(SIMS)                       ## simulate crashes and clusters (SEED=first 
 	@for s in $(SIMS); do $$s $(SEED) $(SEEDS) || exit 1; done
 
 include tests/mutants/mutants.mk
+include tests/coverage/coverage.mk
 
 # ── chaos ───────────────────────────────────────────────────────────────────────────────────────
 KILLS ?= 3

@@ -6,6 +6,7 @@
 #   check                  Python
 #   install, deb           what writes manual pages, and packages
 #   test                   Redis, and its clients for C, Python and Node.js
+#   coverage               those of test, gcovr, and what earlier releases are built with
 #   test-all               also linters, sanitizers, job queues, compilers for musl and arm64
 #   ci                     also what tests are skipped without: promtool, chromium, Go, newer peers,
 #                          and the frameworks of the guides
@@ -233,13 +234,15 @@ check) ;;
 install) tools+=" help2man" ;;
 deb) packages=$deb_packages ;;
 test) packages=$test_packages commands=$test_commands ;;
+coverage) packages="$test_packages $released_packages gcovr" commands=$test_commands ;;
 test-all) packages="$test_packages $rest_packages" commands=$test_commands ;;
 ci) packages="$test_packages $rest_packages $ci_packages" commands="$test_commands $ci_commands" ;;
 bench) packages=$bench_packages ;;
 containers) packages=$container_packages ;;
 arm64) packages=$arm64_packages ;;
 *)
-    echo "usage: tools/deps.sh build|check|install|deb|test|test-all|ci|containers|bench|arm64" >&2
+    echo "usage: tools/deps.sh" \
+        "build|check|install|deb|test|coverage|test-all|ci|containers|bench|arm64" >&2
     exit 2
     ;;
 esac
@@ -267,7 +270,7 @@ fi
 
 case $mode in
 arm64) unpack_arm64 ;;
-test) install_node_modules ;;
+test | coverage) install_node_modules ;;
 test-all | ci)
     install_node_modules
     if [ "$(uname -m)" = x86_64 ]; then

@@ -273,10 +273,27 @@ ARM64 = [
 CONTAINERS = [Stage("containers", suites("tests/containers/test_*.py"), 1800, at_once=1,
                     has_nodes=True)]
 
+GCOV = ("VARIANT=coverage", "CC=gcc")
+GCOV_SERVERS = {"MINIDB": "build/coverage/minidb", "MINIDB_CLI": "build/coverage/minidb-cli"}
+GCOV_PROGRAMS = Stage("programs", check("programs", *make(*GCOV, *GCOV_SERVERS.values())), 1800)
+EACH_GCOV = [dataclasses.replace(stage, tests=tests, variables=GCOV, env=stage.env | GCOV_SERVERS)
+             for stage, tests in (
+                 (UNIT, units("coverage")),
+                 (SIM, scenes("coverage") + lives("coverage", FIRST_LIVES, ["501 20"])),
+                 (REAL, suites(E2E)),
+                 (SPEC, suites(SPECS, STDIO("coverage"))))]
+# `make coverage` takes the first tier's suites, except those about other programs than the server,
+# and the second tier's suites about keeping data.
+GCOV_SUITES = ({*FIRST_SUITES, *FIRST_SPECS, *names("disaster forks membership", "test_")}
+               - {*names("""clients library examples search_libraries verify manual runner
+                            summary""", "test_")})
+COVERAGE = [stage.only(GCOV_SUITES) if stage.has_nodes else stage for stage in EACH_GCOV]
+
 # It measures rates, so nothing runs beside it.
 LARGE = [Stage("large", check("large", sys.executable, "tests/drill/drill.py", "--large"),
                3 * 3600, has_nodes=True)]
 
 # What run.py can be asked for: tiers, which run one after the other.
 TIERS = {"test": [FIRST], "rest": [REST], "all": [FIRST, REST] + [LARGE] * IS_SOAK,
-         "check": [CHECK], "precommit": [PRECOMMIT], "arm64": [ARM64], "containers": [CONTAINERS]}
+         "check": [CHECK], "precommit": [PRECOMMIT], "arm64": [ARM64], "containers": [CONTAINERS],
+         "coverage": [COVERAGE]}
