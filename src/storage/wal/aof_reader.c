@@ -591,6 +591,8 @@ static void evidence_of_later(struct aof_reader *reader, uint64_t sequence)
             int result = segment_load(reader, segment_current(reader));
             if (result == 0) {
                 evidence_search(reader, AOF_SEGMENT_START, sequence);
+            } else if (!MUTANT(MUT_UNREAD_EVIDENCE_IGNORED)) {
+                reader->error = result; /* Without its evidence, damage passes for a torn tail. */
             }
         }
     }

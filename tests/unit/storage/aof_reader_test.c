@@ -656,6 +656,50 @@ TEST(unreadable_blocks)
     log_free(log);
 }
 
+/* Afterwards only the records say what was durable, as when syncs lag behind a new segment. */
+static void headers_forget_syncs(struct log *log)
+{
+    for (unsigned s = 0; s < log->segments; s++) {
+        struct buffer *file = &disk_need(log->disk, name_of(s))->bytes;
+        char bytes[AOF_SEGMENT_START + AOF_TERMINATOR_BYTES] = { 0 };
+        struct aof_header header;
+        CHECK_EQ(aof_header_read(slice_make(file->data, AOF_SEGMENT_START), &header),
+                 AOF_HEADER_GOOD);
+        header.durable_sequence = 1;
+        aof_header_write(&header, bytes);
+        memcpy(file->data, bytes, AOF_SEGMENT_START);
+    }
+}
+
+/* Only the second segment proves that the bad end of the first is damage.  Each read fails in turn,
+ * and then none. */
+TEST(a_failed_read_never_shortens_the_log)
+{
+    struct log *log = log_make(11, &(struct shape){ .flushes = 100, .body_max = 150 });
+    headers_forget_syncs(log);
+    bytes_of(log, first_of(log, 1) - 1)[0] ^= 1;
+    log->disk->fail_result = -ENOMEM;
+    log->disk->fails_once = true;
+    for (unsigned reads = 0; log->disk->fail_kind < 0; reads++) {
+        struct aof_reader *reader = NULL;
+        CHECK_EQ(aof_reader_open(&log->disk->io, "d", IDENTITY, &reader), 0);
+        log->disk->fail_kind = IO_FILE_READ;
+        log->disk->fail_skip = reads;
+        struct aof_record record;
+        enum aof_read outcome = AOF_READ_RECORD;
+        while (outcome == AOF_READ_RECORD || outcome == AOF_READ_DAMAGE) {
+            outcome = aof_reader_next(reader, &record);
+        }
+        if (outcome == AOF_READ_END) {
+            CHECK_EQ(aof_reader_end(reader)->next_sequence, log->end);
+        } else {
+            CHECK(log->disk->fail_kind < 0);
+        }
+        aof_reader_close(reader);
+    }
+    log_free(log);
+}
+
 /* ── torn tails left behind ──────────────────────────────────────────────────────────────────── */
 
 /* A tail is torn, a new process goes on, and so on; what was left behind never comes back. */

@@ -43,6 +43,7 @@ struct disk {
     uint64_t space; /* bytes all files may have together; 0: no limit */
     int fail_kind;  /* enum io_file_kind, -1: none */
     int fail_result;
+    bool fails_once;
     unsigned fail_skip;   /* so many operations of that kind succeed first */
     const char *bad_name; /* a file with bytes that cannot be read; NULL: none */
     uint64_t bad_from, bad_to;
@@ -204,6 +205,7 @@ static inline int64_t disk_execute(struct disk *disk, struct io_file_op *op)
     }
     if (disk->fail_kind == (int)op->kind) {
         if (disk->fail_skip == 0) {
+            disk->fail_kind = disk->fails_once ? -1 : disk->fail_kind;
             return disk->fail_result;
         }
         disk->fail_skip -= 1;
