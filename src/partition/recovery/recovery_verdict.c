@@ -36,6 +36,13 @@ static bool votes_alone(const struct recovery_member *member, const struct group
     return member->members.count < 3 && raft_config_is_alone(&config, verdict->self);
 }
 
+/* Damage has taken records, and no later ones prove that this group can do without them. */
+static bool may_lack_lost_records(const struct group_log *log)
+{
+    return log->lost_sequence != 0 &&
+           (log->log_proof <= log->lost_sequence || log->vote_proof <= log->lost_sequence);
+}
+
 /* More may be missing than the unsynced end of the log. */
 static bool may_be_damaged(const struct group_log *log, const struct recovery_verdict *verdict)
 {
@@ -43,11 +50,7 @@ static bool may_be_damaged(const struct group_log *log, const struct recovery_ve
         log->claimed > group_log_last(log)) {
         return true;
     }
-    if (log->lost_sequence != 0 &&
-        (log->log_proof <= log->lost_sequence || log->vote_proof <= log->lost_sequence)) {
-        return true;
-    }
-    return verdict->begins_late && log->vote_proof == 0;
+    return may_lack_lost_records(log) || (verdict->begins_late && log->vote_proof == 0);
 }
 
 /* Damage or a power loss may have taken what was acknowledged. */
@@ -148,13 +151,14 @@ static void place_partition(struct recovery_member *member, const struct group_l
     }
 }
 
-/* It is not held here, or known to lack something. */
+/* The group is not held here, or is damaged. */
 static bool is_incomplete(const struct recovery_member *member, const struct group_log *log)
 {
     struct partitions all = partitions_of(member, group_log_number(member, log));
     uint64_t last = group_log_last(log);
     return last == 0 || log->hard.is_suspect || log->has_hole || all.claimed > last ||
-           all.has_missing || all.newest->index > last;
+           all.has_missing || all.newest->index > last ||
+           (may_lack_lost_records(log) && !MUTANT(MUT_REFOUNDS_DESPITE_DAMAGE));
 }
 
 uint32_t recovery_member_replicas(const struct recovery_member *member)

@@ -9,6 +9,8 @@
  */
 #include "recovery_world.h"
 
+#include "storage/wal/aof_format.h"
+
 /* ── random histories ────────────────────────────────────────────────────────────────────────── */
 
 /* Another leader: what is not committed may be replaced. */
@@ -573,6 +575,120 @@ TEST(what_no_version_of_this_can_read_is_refused)
         }
         CHECK_EQ(recover_as(world, false, AOF_SYNC_ALWAYS), -EINVAL);
         CHECK(strlen(world->error) > 20);
+        world_free(world);
+    }
+}
+
+static const char first_segment[] = "d/aof-000000000001.log";
+
+static void check_refused(struct world *world, bool salvage, const char *reason)
+{
+    CHECK_EQ(recover_as(world, salvage, AOF_SYNC_ALWAYS), -EINVAL);
+    CHECK(strstr(world->error, reason) != NULL);
+}
+
+/* Such files are whole.  If they counted as damage, the node would go on and delete them. */
+TEST(a_log_of_another_directory_or_a_later_version_is_not_salvaged)
+{
+    for (unsigned is_later = 0; is_later < 2; is_later++) {
+        struct world *world = world_plain();
+        write_committed(world, &world->groups[0], 5);
+        life_end(world);
+        char *header = disk_need(world->disk, first_segment)->bytes.data;
+        store_u32(header + 8, AOF_FORMAT + is_later);
+        store_u32(header + 76, crc32c(0, header, 76));
+        world->meta.identity += !is_later;
+        check_refused(world, /* salvage= */ true,
+                      is_later ? "later version" : "another data directory");
+        world_free(world);
+    }
+}
+
+TEST(a_snapshot_of_another_directory_or_a_later_version_is_not_salvaged)
+{
+    for (unsigned is_later = 0; is_later < 2; is_later++) {
+        struct world *world = world_plain();
+        world->has_later_aux = is_later;
+        write_committed(world, &world->groups[1], 30);
+        write_snapshot(world, &world->groups[1], 30);
+        world->meta.identity += !is_later;
+        check_refused(world, /* salvage= */ true, is_later ? "cannot read" : "snap-00001");
+        CHECK(disk_find(world->disk, "d/snap-00001-000000000000030.mdb") != NULL);
+        world_free(world);
+    }
+}
+
+/* As a standalone node and as a member, with each number of threads. */
+TEST(an_effect_that_cannot_be_applied_is_not_skipped)
+{
+    struct world *world = world_plain();
+    struct model_group *group = &world->groups[0];
+    write_committed(world, group, 5);
+    model_append(group, (struct entry){ .kind = ENTRY_EFFECT }, slice_from("\x7f"));
+    put_entries(world, group, group->last);
+    write_committed(world, group, 5);
+    for (unsigned i = 0; i < 8; i++) {
+        world->meta.is_clustered = i < 4;
+        check_refused(world, /* salvage= */ false, "cannot apply");
+    }
+    world_free(world);
+}
+
+TEST(an_entry_that_replaces_a_committed_one_makes_a_suspect)
+{
+    struct world *world = world_plain();
+    struct model_group *group = &world->groups[0];
+    write_committed(world, group, 5);
+    group->last--;
+    group->term++;
+    write_entries(world, group, 1);
+    recover(world);
+    CHECK(log_of(world, group)->boot.is_suspect);
+    CHECK_EQ(log_of(world, group)->entries_count, 0);
+    world_free(world);
+}
+
+static void write_first_entry(struct world *world, uint32_t number)
+{
+    struct model_group group = { .number = number, .term = 1 };
+    write_committed(world, &group, 1);
+    mem_free((char *)(uintptr_t)group.entries[1].data);
+}
+
+/* Changes the last byte of the group's last entry. */
+static void damage_last_entry(struct world *world, const struct model_group *group)
+{
+    const struct buffer *file = &disk_need(world->disk, first_segment)->bytes;
+    struct slice entry = group->entries[group->last];
+    const char *found = memmem(file->data, file->size, entry.data, entry.size);
+    flip(world, first_segment, (size_t)(found - file->data) + entry.size - 1);
+}
+
+TEST(a_new_cluster_needs_whole_data_or_salvage)
+{
+    enum { WHOLE, GROUP_MISSING, LAST_ENTRY_DAMAGED, CASES };
+    for (unsigned what = WHOLE; what < CASES; what++) {
+        struct world *world = world_plain();
+        struct model_group *group = &world->groups[0];
+        struct model_group *meta = &world->groups[USED];
+        meta->term = 1;
+        model_append(meta, (struct entry){ .kind = ENTRY_NOOP }, (struct slice){ 0 });
+        put_entries(world, meta, 1);
+        write_committed(world, group, 5);
+        write_entries(world, group, 1); /* It may have been acknowledged: hints come later. */
+        for (uint32_t i = what == GROUP_MISSING ? 2 : 1; i < PARTITIONS; i++) {
+            write_first_entry(world, i);
+        }
+        life_end(world);
+        if (what == LAST_ENTRY_DAMAGED) {
+            damage_last_entry(world, group);
+        }
+        world->refounds = true;
+        if (what != WHOLE) {
+            check_refused(world, /* salvage= */ false, "1 of 17 groups are missing or incomplete");
+        }
+        CHECK_EQ(recover_as(world, /* salvage= */ what != WHOLE, AOF_SYNC_ALWAYS), 0);
+        CHECK_EQ(world->shard.groups[0].applied, what == LAST_ENTRY_DAMAGED ? 5 : 6);
         world_free(world);
     }
 }

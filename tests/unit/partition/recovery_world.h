@@ -51,6 +51,10 @@ struct world {
     struct data_dir_meta meta;
     struct model_group groups[GROUPS];
     struct aof *aof;
+    /* Recoveries run as with force-new-cluster. */
+    bool refounds;
+    /* Snapshots get an aux section of an unknown format. */
+    bool has_later_aux;
     /* of a life */
     struct shard shard;
     struct meter meter;
@@ -121,6 +125,7 @@ static inline int recover_as(struct world *world, bool salvage, enum aof_sync sy
     struct recovery_options options = {
         .dir = "d",
         .salvage = salvage,
+        .refounds = world->refounds,
         .sync = sync,
         .segment_bytes = 64 << 10,
         .meta = &world->meta,
@@ -447,6 +452,9 @@ static inline void write_snapshot(struct world *world, struct model_group *group
     struct reference reference = reference_new(group, index);
     struct buffer aux = { 0 };
     group_aux_encode(&reference.config, &reference.sessions, &aux);
+    if (world->has_later_aux) {
+        aux.data[0] = INT8_MAX;
+    }
     struct kv_view *view = kv_view_begin(reference.kv);
     struct snapshot_writer *writer = snapshot_writer_new(&world->disk->io, "d");
     struct snapshot_meta meta = {
