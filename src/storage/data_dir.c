@@ -95,6 +95,8 @@ struct data_dir {
     int lock; /* file; -1: read-only without a lock file */
     bool read_only;
     bool is_copied;
+    /* The last data_dir_write got as far as renaming a file. */
+    bool may_have_written;
     struct copy copies[COPIES];
     struct buffer users;
     bool has_new_users;        /* a copy may have others */
@@ -617,6 +619,7 @@ static int64_t copy_put(struct data_dir *dir, unsigned i, const struct copy *cop
     if (result < 0) {
         return result;
     }
+    dir->may_have_written = true;
     result = run(dir, (struct io_file_op){ .kind = IO_FILE_RENAME,
                                            .path = path,
                                            .path_to = path_of(dir, path_to, COPY_NAMES[i]) });
@@ -671,6 +674,7 @@ int data_dir_write(struct data_dir *dir, const struct data_dir_meta *meta)
      * let in a user who is gone. */
     bool is_other_fit = is_good[0] && is_good[1] && !dir->has_new_users &&
                         copies[older ^ 1u].meta.cluster_version == meta->cluster_version;
+    dir->may_have_written = false;
     int result = note_overtake(dir);
     if (result == 0) {
         result = copy_write(dir, older, &copy);
@@ -683,6 +687,11 @@ int data_dir_write(struct data_dir *dir, const struct data_dir_meta *meta)
     result = copy_write(dir, older ^ 1u, &copy);
     dir->has_new_users &= result < 0;
     return result;
+}
+
+bool data_dir_may_have_written(const struct data_dir *dir)
+{
+    return dir->may_have_written;
 }
 
 /* ── noting a segment ────────────────────────────────────────────────────────────────────────── */

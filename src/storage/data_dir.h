@@ -87,6 +87,8 @@ enum data_dir_result data_dir_open(struct io *io, const char *path, bool read_on
                                    char *detail, size_t detail_size);
 /* Writes the older copy, syncs file and directory.  < 0: -errno. */
 MUST_USE int data_dir_write(struct data_dir *dir, const struct data_dir_meta *meta);
+/* After a write that has failed: the next start may find the new contents all the same. */
+bool data_dir_may_have_written(const struct data_dir *dir);
 /* Has a worker write the newest copy again with this `aof_segment`, unless it has that.  Call it
  * from time to time.  False: only data_dir_write can do it, as on a full disk. */
 MUST_USE bool data_dir_note_segment(struct data_dir *dir, uint64_t segment);

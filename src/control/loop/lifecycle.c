@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/endian.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "cluster/raft/confchange.h"
 #include "config/config_tls.h"
 #include "control/clients/census.h"
@@ -325,7 +326,10 @@ int cluster_begin(struct cluster *cluster)
     cluster->meta.clustered_sequence = aof_stats(cluster->shard->aof).next_sequence;
     int status = cluster_meta_write(cluster);
     if (status < 0) {
-        cluster->meta.is_clustered = false; /* the file may say so all the same: that is as good */
+        cluster->meta.is_clustered = false;
+        /* A start as a member would drop whatever this node logs alone from now on. */
+        cluster->has_given_way |=
+            data_dir_may_have_written(cluster->data_dir) && !MUTANT(MUT_HALF_FOUNDED_GOES_ON);
         return status;
     }
     struct replica_log *logs = logs_of_lone(cluster);

@@ -19,7 +19,7 @@ void cluster_close_port(struct cluster *cluster);
 void cluster_change_secret(struct cluster *cluster);
 
 /* A lone node becomes the first member of a cluster; needs !dispatch_is_busy and a data directory.
- * < 0: the disk failed, nothing has changed. */
+ * < 0: the disk failed.  The node stays alone, or exits if the meta file may have changed. */
 MUST_USE int cluster_begin(struct cluster *cluster);
 /* Raft and all it needs, over what recovery found (or a lone node has): `count` replicas. */
 void cluster_start(struct cluster *cluster, const struct layout *layout,

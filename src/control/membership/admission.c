@@ -426,6 +426,10 @@ void admission_founded(struct cluster *cluster, uint32_t at, int status)
     struct join_ask *ask = &cluster->admission->asks[at];
     ASSERT(ask->state == ASK_FOUNDING);
     pause_end(cluster);
+    if (cluster->has_given_way) { /* The node exits after this turn, which must log nothing more. */
+        front_pause(cluster->dispatch, cluster->shard->timer_ms + PAUSE_MS,
+                    /* writes_only= */ true);
+    }
     if (status < 0) {
         later(cluster, ask, "the node's disk failed; see its log");
         ask_remove(cluster->admission, at);
