@@ -73,9 +73,6 @@ static void confirm(struct raft *raft, uint64_t read_id, uint64_t index)
         raft->out->read_id_confirmed = read_id;
         raft->out->read_index = index > raft->out->read_index ? index : raft->out->read_index;
     }
-    if (reads->begun_id < reads->confirmed_id) {
-        reads->begun_id = reads->confirmed_id;
-    }
 }
 
 /* ── the lease ──────────────────────────────────────────────────────────────────────────────── */
