@@ -221,6 +221,23 @@ TEST(nothing_happens_without_need_or_without_everybody)
     end_whole(&nodes, asked);
 }
 
+TEST(a_node_that_has_only_just_gone_silent_is_not_given_up)
+{
+    struct several nodes = filled(5, 4, "4");
+    struct machine *asked = nodes.machines[0];
+    lose(&nodes, nodes.machines[2]);
+    sim_node_crash(nodes.machines[3]->node, /* power_loss= */ false);
+    wait_ms(&nodes, 5);
+    CHECK(begins(ASK(asked, "CLUSTER", "RECOVER", "node3", "node4"),
+                 "-TRYAGAIN it is not certain yet that node4 is gone"));
+    wait_ms(&nodes, 10000);
+    cut_off(&nodes, nodes.machines[1]);
+    CHECK(begins(ASK(asked, "CLUSTER", "RECOVER", "node3", "node4"),
+                 "-TRYAGAIN nothing was changed: there is no answer from node2"));
+    CHECK(begins(ASK(asked, "SET", "k", "v"), "-NOQUORUM"));
+    several_free(&nodes);
+}
+
 /* ── an older copy of the only voter ─────────────────────────────────────────────────────────── */
 
 TEST(a_copy_that_votes_alone_takes_no_write_until_all_have_answered)

@@ -710,6 +710,29 @@ TEST(thesis_9_6_prevote_moves_no_terms)
     solo_end(&solo);
 }
 
+/* §7: entries that follow a snapshot are retained.  These arrive, and are acknowledged, while the
+ * snapshot is being fetched. */
+TEST(a_snapshot_of_a_prefix_keeps_the_entries_after_it)
+{
+    struct solo solo = solo_new(3);
+    uint64_t config_index = 0;
+    struct raft_snapshot snapshot = { 2, 1, *raft_config(solo.raft, &config_index) };
+    struct raft_message offer = solo_message(&solo, 2, RAFT_MESSAGE_SNAPSHOT, 1);
+    offer.index = snapshot.index;
+    offer.log_term = snapshot.term;
+    offer.config = &snapshot.config;
+    CHECK(solo_feed(&solo, &offer)->snapshot_wanted);
+    (void)solo_append(&solo, 2, 0, 0, 0, (uint64_t[]){ 1, 1, 2, 2 }, 4);
+    solo_persist(&solo);
+    solo.node->is_fetching = false;
+    struct raft_input done = { .kind = RAFT_INPUT_SNAPSHOT_DONE,
+                               .snapshot_done = { &snapshot, false } };
+    CHECK(!world_step(solo.world, solo.node, done)->snapshot_adopted);
+    CHECK_EQ(raft_commit_index(solo.raft), 2);
+    CHECK_EQ(raft_last_index(solo.raft), 4);
+    solo_end(&solo);
+}
+
 TEST_MAIN
 
 /* ── timeouts that differ (thesis §6.4.1) ────────────────────────────────────────────────────── */
