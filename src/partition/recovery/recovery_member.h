@@ -150,7 +150,7 @@ struct recovery_verdict {
     uint64_t next_sequence;
 };
 /* The end: fills in logs (recovery_member_replicas of them) and takes the entries along; sets the
- * groups' places.  Returns how many are suspect; where that forbids to refound, it has done
- * nothing. */
+ * groups' places.  Returns how many are suspect; where that forbids to refound, logs stay
+ * empty. */
 uint32_t recovery_member_finish(struct recovery_member *member,
                                 const struct recovery_verdict *verdict, struct replica_log *logs);

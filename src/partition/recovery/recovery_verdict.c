@@ -264,9 +264,12 @@ uint32_t recovery_member_finish(struct recovery_member *member,
         }
     }
     if (verdict->refounds || member->refounded_sequence != 0) {
-        (void)recovery_member_refound(
+        bool has_applied = recovery_member_refound(
             member, verdict->refounds ? verdict->next_sequence : member->refounded_sequence,
             verdict->refounds);
+        if (!has_applied && verdict->refounds && !verdict->salvage) {
+            return 1;
+        }
     }
     for (uint32_t i = 0; i < count; i++) {
         logs[i] = finish_group(member, log_in_slot(member, i), verdict);

@@ -666,7 +666,7 @@ static void damage_last_entry(struct world *world, const struct model_group *gro
 
 TEST(a_new_cluster_needs_whole_data_or_salvage)
 {
-    enum { WHOLE, GROUP_MISSING, LAST_ENTRY_DAMAGED, CASES };
+    enum { WHOLE, GROUP_MISSING, LAST_ENTRY_UNFIT, LAST_ENTRY_DAMAGED, CASES };
     for (unsigned what = WHOLE; what < CASES; what++) {
         struct world *world = world_plain();
         struct model_group *group = &world->groups[0];
@@ -676,6 +676,10 @@ TEST(a_new_cluster_needs_whole_data_or_salvage)
         put_entries(world, meta, 1);
         write_committed(world, group, 5);
         write_entries(world, group, 1); /* It may have been acknowledged: hints come later. */
+        if (what == LAST_ENTRY_UNFIT) {
+            model_append(group, (struct entry){ .kind = ENTRY_EFFECT }, slice_from("\x7f"));
+            put_entries(world, group, group->last);
+        }
         for (uint32_t i = what == GROUP_MISSING ? 2 : 1; i < PARTITIONS; i++) {
             write_first_entry(world, i);
         }
@@ -688,7 +692,7 @@ TEST(a_new_cluster_needs_whole_data_or_salvage)
             check_refused(world, /* salvage= */ false, "1 of 17 groups are missing or incomplete");
         }
         CHECK_EQ(recover_as(world, /* salvage= */ what != WHOLE, AOF_SYNC_ALWAYS), 0);
-        CHECK_EQ(world->shard.groups[0].applied, what == LAST_ENTRY_DAMAGED ? 5 : 6);
+        CHECK_EQ(world->shard.groups[0].applied, what == LAST_ENTRY_DAMAGED ? 5 : group->last);
         world_free(world);
     }
 }
