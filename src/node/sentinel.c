@@ -5,8 +5,10 @@
 
 #include "base/features.h"
 #include "network/peer/peers.h"
+#include "network/server/receipt.h"
 #include "node/node.h"
 #include "replication/consensus.h"
+#include "request/front/barring.h"
 #include "services/admin/roles.h"
 #include "services/push/push.h"
 
@@ -109,11 +111,24 @@ void sentinel_tick(struct node *node)
     }
 }
 
+/* Workers that follow the new master may drop a job that this node has just sent them. */
+static void doubt_workers(struct node *node)
+{
+    for (struct conn *conn = NULL; (conn = server_next_conn(node->server, conn)) != NULL;) {
+        if (barring_will_switch(conn)) {
+            receipts_await_reset(conn);
+        }
+    }
+}
+
 void sentinel_step(struct node *node)
 {
     uint64_t leader = consensus_replica(node->cluster.consensus, 0)->leader;
     if (UNLIKELY(leader != node->sentinel.leader)) {
         node->sentinel.leader = leader;
+        if (leader != node->cluster.consensus->options.node) {
+            doubt_workers(node);
+        }
         sentinel_tick(node);
     }
 }

@@ -9,6 +9,7 @@
 #include "services/push/push.h"
 
 enum { MS = 1000 * 1000, BACK_MS = REDELIVER_AFTER_MS + 3000, CLIENTS_MAX = 16 };
+enum { REPLICA_PORT = 6380 };
 
 struct scene {
     struct several nodes;
@@ -268,6 +269,28 @@ TEST(a_job_that_may_be_unread_when_subscribers_are_disconnected_goes_back)
         CHECK_EQ(push_disconnect_all(at->minidb->dispatch.push, /* is_cut_off= */ false), 1);
         run_ms(&scene, BACK_MS);
         CHECK_EQ(count_of(&scene, "LLEN q\r\n"), !waits_again);
+        scene_free(&scene);
+    }
+}
+
+TEST(a_job_that_is_unread_when_its_worker_follows_the_master_goes_back)
+{
+    for (uint32_t reads = 0; reads < 2; reads++) {
+        struct scene scene = scene_with(3, "replica-port", "6380");
+        struct sim_client *worker =
+            client_by(&scene, scene.nodes.leader, REPLICA_PORT,
+                      "CLIENT SETINFO LIB-NAME node-redis\r\nBRPOP q 0\r\n");
+        cut_off(&scene.nodes, scene.nodes.leader);
+        run_ms(&scene, 1500);
+        sim_net_heal(scene.nodes.world);
+        run_ms(&scene, 1000);
+        CHECK_EQ(count_of(&scene, "RPUSH q job\r\n"), 1);
+        run_ms(&scene, 700);
+        CHECK_EQ(count_of(&scene, "LLEN q\r\n"), 0);
+        CHECK(!reads || strstr(hear(&scene, worker, 0), "job") != NULL);
+        hang_up(&scene, worker);
+        run_ms(&scene, 2 * (uint64_t)BACK_MS);
+        CHECK_EQ(count_of(&scene, "LLEN q\r\n"), !reads);
         scene_free(&scene);
     }
 }
@@ -601,7 +624,6 @@ TEST(a_client_that_stays_waits_briefly_and_only_if_somebody_listens)
 
 TEST(a_library_that_will_follow_the_master_is_given_more_time)
 {
-    enum { REPLICA_PORT = 6380 };
     static const char greeting[] = "CLIENT SETINFO LIB-NAME node-redis\r\nGET k\r\n";
     struct scene scene = scene_with(3, "replica-port", "6380");
     struct machine *master = scene.nodes.leader;

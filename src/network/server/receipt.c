@@ -22,6 +22,8 @@ struct conn_receipts {
     uint32_t looks;
     /* The receipts for tickets below this are doubted until that time (receipts_doubt). */
     uint64_t doubted_tickets, doubted_until_ms;
+    /* Until this time, a reset says that the last reply was not read (receipts_await_reset). */
+    uint64_t resets_until_ms;
 };
 
 static struct receipt *receipt_at(struct list *at)
@@ -83,6 +85,16 @@ bool receipt_is_under_way(const struct receipt *receipt)
     return receipt->is_answered && !receipt->conn->receipts->is_silent;
 }
 
+/* Whether the first placed reply may be unread, although it has reached the client's machine. */
+static bool is_in_doubt(const struct conn_receipts *all, bool is_reset)
+{
+    uint64_t now_ms = all->conn->server->now_ms;
+    bool by_any_close = now_ms < all->doubted_until_ms &&
+                        receipt_at(all->placed.next)->ticket < all->doubted_tickets;
+    bool by_reset = now_ms < all->resets_until_ms && (is_reset || !conn_is_gone(all->conn));
+    return (by_any_close || by_reset) && all->count == 1 && all->looks < DOUBT_LOOKS;
+}
+
 static void collect(struct conn_receipts *all)
 {
     struct conn *conn = all->conn;
@@ -98,9 +110,7 @@ static void collect(struct conn_receipts *all)
     }
     while (!list_is_empty(&all->placed) &&
            receipt_at(all->placed.next)->end + doubtful <= conn->info.bytes_out) {
-        if (UNLIKELY(receipt_at(all->placed.next)->ticket < all->doubted_tickets) &&
-            all->count == 1 && all->looks < DOUBT_LOOKS &&
-            conn->server->now_ms < all->doubted_until_ms) {
+        if (UNLIKELY(is_in_doubt(all, unacked.is_broken || conn->info.is_reset))) {
             if (conn_is_gone(conn)) {
                 give_up(&all->placed);
             }
@@ -150,6 +160,14 @@ void receipts_doubt(const struct conn *subscriber)
             conn->receipts->doubted_until_ms = server->now_ms + POP_DOUBT_MS;
             server->stats.late_doubts += conn->receipts->count == 0 && conn->info.owed == 0;
         }
+    }
+}
+
+void receipts_await_reset(struct conn *conn)
+{
+    if ((conn->receipts != NULL || conn->info.waiter != NULL) && !MUTANT(MUT_RESET_UNAWAITED)) {
+        receipts_open(conn);
+        conn->receipts->resets_until_ms = conn->server->now_ms + POP_DOUBT_MS;
     }
 }
 

@@ -51,6 +51,10 @@ bool conn_has_fewer_receipts(struct conn *conn, uint32_t count);
  * receipts for each worker's open requests and its next one are doubted: they count as arrived only
  * when the connection asks for another, or has stayed open for REDELIVER_RENEW_MS. */
 void receipts_doubt(const struct conn *subscriber);
+/* The client's library is about to close the connection, whatever it has read.  A kernel resets a
+ * connection that is closed with unread data.  So for a while the last receipt is doubted as above,
+ * but only a reset counts against it. */
+void receipts_await_reset(struct conn *conn);
 
 /* Whether any is answered and open. */
 bool server_awaits_receipts(const struct server *server);
