@@ -14,6 +14,15 @@ sys.path.append(os.path.join(harness.ROOT, "bench"))
 import plot  # noqa: E402
 
 
+def kind_of(notice):
+    # Neither system stores a message, and a parked job is still there.
+    if "parked" in notice.text or (notice.load == "subscriber"
+                                   and notice.kind in ("lost", "doubled")):
+        return None
+    # A library causes these when it sends a GET and DEL, or a MULTI and EXEC, a second time.
+    return "doubled" if notice.kind == "lost" and notice.load in ("take", "watch") else notice.kind
+
+
 def figures(reading, shared):
     def counts(step, client):
         return (step.round, step.event) in shared and client.endswith("@sentinel")
@@ -23,11 +32,9 @@ def figures(reading, shared):
         if counts(step, client):
             case = step.round, step.event, client
             longest[case] = max(longest.get(case, 0), pause_s)
-    # Neither system stores a message, and a parked job is still there.
-    kinds = collections.Counter(one.kind for one in notices if "parked" not in one.text and (
-        one.load != "subscriber" or one.kind not in ("lost", "doubled")))
+    kinds = collections.Counter(map(kind_of, notices))
     return {"lost writes and jobs": kinds["lost"],
-            "done twice": kinds["doubled"],
+            "harmful repeats": kinds["doubled"],
             "errors": kinds["error"],
             "left stuck": kinds["stuck"],
             "mean pause, s": round(statistics.mean(longest.values() or [0]), 1)}
