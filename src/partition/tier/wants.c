@@ -47,7 +47,7 @@ void wants_add_key(const struct keyspace *keyspace, struct slice key, struct buf
     uint32_t partition = keyspace_partition(keyspace, key);
     uint64_t hash = keyspace_hash(keyspace, key);
     keyspace->cold_reads->lookups++;
-    if (kv_is_cold(keyspace->partitions[partition], key, hash)) {
+    if (kv_wants_load(keyspace->partitions[partition], key, hash)) {
         keyspace->cold_reads->misses++;
         cold_keys_add(keys, partition, hash);
     }

@@ -77,8 +77,8 @@ static void add_wants(const struct shard *shard, const struct request *request, 
     if (LIKELY(place->is_known && command->last_key == 1 &&
                (command->flags & COMMAND_MOVABLE_KEYS) == 0)) {
         keyspace->cold_reads->lookups++;
-        if (UNLIKELY(kv_is_cold(keyspace->partitions[place->partition], request->argv[1],
-                                place->hash))) {
+        if (UNLIKELY(kv_wants_load(keyspace->partitions[place->partition], request->argv[1],
+                                   place->hash))) {
             keyspace->cold_reads->misses++;
             cold_keys_add(keys, place->partition, place->hash);
         }

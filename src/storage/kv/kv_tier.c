@@ -340,6 +340,20 @@ const struct kv_entry *kv_tier_load(struct kv *kv, const struct kv_entry *stub, 
     return entry;
 }
 
+bool kv_wants_load(struct kv *kv, struct slice key, uint64_t hash)
+{
+    struct kv_place place = kv_table_find(&kv->table, key, hash);
+    if (place.bucket == NULL || kv->tier == NULL) {
+        return false;
+    }
+    struct kv_entry *entry = kv_place_entry(place);
+    if (kv_entry_is_stub(entry)) {
+        return true;
+    }
+    entry->word |= (uint64_t)KV_ENTRY_REFERENCED << 48;
+    return false;
+}
+
 bool kv_is_cold(const struct kv *kv, struct slice key, uint64_t hash)
 {
     struct kv_place place = kv_table_find(&kv->table, key, hash);

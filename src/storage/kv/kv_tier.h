@@ -108,6 +108,9 @@ void kv_unload_saved(struct kv *kv, const struct kv_guard *guard);
 /* ── loading ─────────────────────────────────────────────────────────────────────────────────── */
 
 bool kv_is_cold(const struct kv *kv, struct slice key, uint64_t hash);
+/* The same, for a request that may first wait for other values.  If this one is in memory, the hand
+ * spares it once, since the request would have to read it on the spot. */
+bool kv_wants_load(struct kv *kv, struct slice key, uint64_t hash);
 /* Returns what the cold values with this hash would take in memory; 0: there is none. */
 uint64_t kv_cold_bytes(const struct kv *kv, uint64_t hash);
 /* Loads the values with this hash from bytes of the kv's file. */
