@@ -179,6 +179,16 @@ void cluster_keep_promises(struct cluster *cluster)
     }
 }
 
+/* After a change to `always`, earlier writes may be acknowledged and not synced yet. */
+static bool has_lax_writes(const struct cluster *cluster)
+{
+    if (!cluster->meta.was_lax || cluster->role == NULL || cluster->shard->aof == NULL) {
+        return false;
+    }
+    struct aof_stats log = aof_stats(cluster->shard->aof);
+    return log.synced_sequence < log.written_sequence;
+}
+
 int cluster_meta_write(struct cluster *cluster)
 {
     cluster_keep_promises(cluster);
@@ -193,7 +203,8 @@ int cluster_meta_write(struct cluster *cluster)
     data_dir_set_users(cluster->data_dir, buffer_slice(&cluster->users));
     bool is_newcomer = cluster->role == NULL;
     recovery_stamp(cluster->io, is_newcomer || recovery_is_settled(cluster->consensus),
-                   cluster->config->appendfsync, &cluster->meta);
+                   has_lax_writes(cluster) ? AOF_SYNC_NO : cluster->config->appendfsync,
+                   &cluster->meta);
     log_event(cluster->log, LOG_DEBUG, "meta_writing", LOG_U64("epoch", cluster->members.epoch));
     int written = data_dir_write(cluster->data_dir, &cluster->meta);
     log_event(cluster->log, LOG_DEBUG, "meta_written", LOG_U64("epoch", cluster->members.epoch));

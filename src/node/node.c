@@ -515,11 +515,11 @@ static void note_segment(struct node *node)
         return; /* 0: it had no room for one yet */
     }
     struct data_dir_meta *meta = &node->cluster.meta;
-    /* After a change to `always`, a new segment shows that the lax writes are synced. */
-    bool is_lax_no_more = segment != meta->aof_segment && meta->was_lax &&
-                          node->config->appendfsync == AOF_SYNC_ALWAYS;
+    /* After a change to `always`, the lax writes are usually synced by the next segment. */
+    bool may_end_lax = segment != meta->aof_segment && meta->was_lax &&
+                       node->config->appendfsync == AOF_SYNC_ALWAYS;
     meta->aof_segment = segment;
-    if (is_lax_no_more || !data_dir_note_segment(node->cluster.data_dir, segment)) {
+    if (may_end_lax || !data_dir_note_segment(node->cluster.data_dir, segment)) {
         int written = cluster_meta_write(&node->cluster);
         (void)written; /* it is logged, and tried again */
     }
