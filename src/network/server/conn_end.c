@@ -84,6 +84,9 @@ void conn_end(struct conn *conn)
         conn_note_given_up(conn);
     }
     conn->is_ended = true;
+    if (conn->receipts != NULL) { /* A later reply could draw a reset, which would say nothing. */
+        (void)receipts_are_in(conn);
+    }
     conn_tell_waiter(conn);
     bool may_be_json = conn->is_json || conn->info.protocol == PROTOCOL_UNKNOWN;
     if (may_be_json && conn_input_bytes(conn) > 0 && !conn->is_closing) {

@@ -24,6 +24,8 @@ struct conn_receipts {
     uint64_t doubted_tickets, doubted_until_ms;
     /* Until this time, a reset says that the last reply was not read (receipts_await_reset). */
     uint64_t resets_until_ms;
+    /* The node closes the socket, so no reset can be seen any more. */
+    bool is_closing;
 };
 
 static struct receipt *receipt_at(struct list *at)
@@ -72,7 +74,6 @@ void receipt_ask(struct receipt *receipt, const struct receipt_calls *calls, str
     *receipt = (struct receipt){ .calls = calls, .conn = conn, .ticket = ticket };
     list_push(&conn->receipts->owed, &receipt->in_conn);
     conn->receipts->count++;
-    conn->receipts->looks = 0;
 }
 
 void receipt_cancel(struct receipt *receipt)
@@ -85,14 +86,27 @@ bool receipt_is_under_way(const struct receipt *receipt)
     return receipt->is_answered && !receipt->conn->receipts->is_silent;
 }
 
-/* Whether the first placed reply may be unread, although it has reached the client's machine. */
-static bool is_in_doubt(const struct conn_receipts *all, bool is_reset)
+enum reading { READING_DONE, READING_IN_DOUBT, READING_DROPPED };
+
+/* What has become of the first placed reply, which has reached the client's machine. */
+static enum reading reading_of(const struct conn_receipts *all, struct io_unacked unacked)
 {
-    uint64_t now_ms = all->conn->server->now_ms;
-    bool by_any_close = now_ms < all->doubted_until_ms &&
-                        receipt_at(all->placed.next)->ticket < all->doubted_tickets;
-    bool by_reset = now_ms < all->resets_until_ms && (is_reset || !conn_is_gone(all->conn));
-    return (by_any_close || by_reset) && all->count == 1 && all->looks < DOUBT_LOOKS;
+    const struct conn *conn = all->conn;
+    uint64_t now_ms = conn->server->now_ms;
+    if (all->count > 1 || all->looks >= DOUBT_LOOKS) {
+        return READING_DONE;
+    }
+    if (UNLIKELY(now_ms < all->doubted_until_ms) &&
+        receipt_at(all->placed.next)->ticket < all->doubted_tickets) {
+        return conn_is_gone(conn) ? READING_DROPPED : READING_IN_DOUBT;
+    }
+    if (LIKELY(now_ms >= all->resets_until_ms)) {
+        return READING_DONE;
+    }
+    if (unacked.is_broken || conn->info.is_reset) {
+        return READING_DROPPED;
+    }
+    return unacked.is_ended || all->is_closing ? READING_DONE : READING_IN_DOUBT;
 }
 
 static void collect(struct conn_receipts *all)
@@ -110,13 +124,11 @@ static void collect(struct conn_receipts *all)
     }
     while (!list_is_empty(&all->placed) &&
            receipt_at(all->placed.next)->end + doubtful <= conn->info.bytes_out) {
-        if (UNLIKELY(is_in_doubt(all, unacked.is_broken || conn->info.is_reset))) {
-            if (conn_is_gone(conn)) {
-                give_up(&all->placed);
-            }
+        enum reading reading = reading_of(all, unacked);
+        if (reading == READING_IN_DOUBT) {
             break;
         }
-        receipt_end(receipt_at(all->placed.next), /* has_arrived= */ true);
+        receipt_end(receipt_at(all->placed.next), /* has_arrived= */ reading == READING_DONE);
     }
     all->is_silent = unacked.is_broken || unacked.is_overdue || conn->info.is_reset;
     if (list_is_empty(&all->answered) && list_is_empty(&all->placed)) {
@@ -207,6 +219,7 @@ void receipts_answer(struct conn *conn, uint64_t ticket, const struct reply *rep
             continue;
         }
         receipt->is_answered = true;
+        all->looks = 0;
         receipt_move(receipt, &all->answered);
         if (list_is_empty(&all->in_server)) {
             list_push(&conn->server->receipts, &all->in_server);
@@ -239,6 +252,7 @@ bool receipts_are_in(struct conn *conn)
 
 void receipts_close(struct conn *conn)
 {
+    conn->receipts->is_closing = true;
     collect(conn->receipts);
     give_up(&conn->receipts->answered);
     give_up(&conn->receipts->placed);
