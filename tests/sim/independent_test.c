@@ -278,14 +278,16 @@ TEST(a_script_that_has_waited_for_a_trial_is_still_independent)
     thresholds.script_rest_calls = rest_calls;
 }
 
-/* The home runs what it gets, but its answers never arrive.  The other group hears late. */
+/* The home runs what it gets, but its answers never arrive.  The other group hears late.  A script
+ * in the home makes the node look at the later writes of all groups. */
 TEST(a_lost_read_fails_only_for_a_script_of_its_own_group)
 {
     static const char *const scenes[][2] = {
-        { "GET " CH "\r\n" COUNT CP, "$1\r\n7\r\n:1\r\n" },
-        { "GET %h\r\n" COUNT CP, "$1\r\n0\r\n:1\r\n" },
-        { "EVAL_RO \"return redis.call('GET',KEYS[1])\" 1 " CH "\r\nINCR " CP,
-          "$1\r\n7\r\n:1\r\n" },
+        { "GET " CH "\r\n" COUNT CH "other\r\n" COUNT CP, "$1\r\n7\r\n:1\r\n:1\r\n" },
+        { "GET %h\r\n" COUNT CH "other\r\n" COUNT CP, "$1\r\n0\r\n:1\r\n:1\r\n" },
+        { "GET " CH "\r\n" COUNT CH "other\r\n"
+          "EVAL_RO \"return redis.call('GET',KEYS[1])\" 1 " CH "\r\nINCR " CP,
+          "$1\r\n7\r\n:1\r\n$1\r\n7\r\n:1\r\n" },
         { "GET " CH "\r\n" STRAY CH "other " CH, "-UNKNOWN" },
     };
     for (uint32_t i = 0; i < ARRAY_COUNT(scenes); i++) {
