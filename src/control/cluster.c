@@ -1,7 +1,5 @@
 /*
  * cluster.c — see cluster.h.  Order: who we are, durability, the list of members.
- *
- * The meta file is the meta group's snapshot: it is written before anything else relies on it.
  */
 #include "control/cluster.h"
 
@@ -13,17 +11,13 @@
 #include "io/log.h"
 #include "network/peer/peers.h"
 #include "network/server/server.h"
-#include "partition/recovery/recovery.h"
-#include "partition/snapshot/snapshots.h"
+#include "partition/shard.h"
 #include "replication/consensus.h"
 #include "replication/leader_hints.h"
 
 #include <stdio.h>
 
 enum { NS_PER_MS = 1000000 };
-
-_Static_assert((int)MEMBERS_BYTES_MAX <= (int)DATA_DIR_MEMBERS_BYTES_MAX,
-               "the meta file takes a full list");
 
 /* ── who we are ──────────────────────────────────────────────────────────────────────────────── */
 
@@ -177,44 +171,6 @@ void cluster_keep_promises(struct cluster *cluster)
     if (now_ms > cluster->meta.promised_ms || clock_ns >= cluster->promised_until_ns) {
         cluster->meta.promised_ms = now_ms;
     }
-}
-
-/* After a change to `always`, earlier writes may be acknowledged and not synced yet. */
-static bool has_lax_writes(const struct cluster *cluster)
-{
-    if (!cluster->meta.was_lax || cluster->role == NULL || cluster->shard->aof == NULL) {
-        return false;
-    }
-    struct aof_stats log = aof_stats(cluster->shard->aof);
-    return log.synced_sequence < log.written_sequence;
-}
-
-int cluster_meta_write(struct cluster *cluster)
-{
-    cluster_keep_promises(cluster);
-    struct buffer bytes = { 0 };
-    members_encode(&cluster->members, &bytes);
-    ASSERT(bytes.size <= sizeof(cluster->meta.members));
-    if (cluster->meta.is_clustered) {
-        memcpy(cluster->meta.members, bytes.data, bytes.size);
-        cluster->meta.members_size = (uint32_t)bytes.size;
-    }
-    buffer_free(&bytes);
-    data_dir_set_users(cluster->data_dir, buffer_slice(&cluster->users));
-    bool is_newcomer = cluster->role == NULL;
-    recovery_stamp(cluster->io, is_newcomer || recovery_is_settled(cluster->consensus),
-                   has_lax_writes(cluster) ? AOF_SYNC_NO : cluster->config->appendfsync,
-                   &cluster->meta);
-    log_event(cluster->log, LOG_DEBUG, "meta_writing", LOG_U64("epoch", cluster->members.epoch));
-    int written = data_dir_write(cluster->data_dir, &cluster->meta);
-    log_event(cluster->log, LOG_DEBUG, "meta_written", LOG_U64("epoch", cluster->members.epoch));
-    if (written < 0) {
-        log_event(cluster->log, LOG_ERROR, "meta_write_failed", LOG_SELDOM,
-                  LOG_ERRNO("error", written));
-    } else if (cluster->snapshots != NULL) {
-        snapshots_members_written(cluster->snapshots, cluster->members.index);
-    }
-    return written;
 }
 
 bool cluster_decides_here(const struct cluster *cluster)

@@ -27,6 +27,7 @@
 #include "control/leaders/switchover.h"
 #include "control/membership/seek.h"
 #include "control/membership/upgrade.h"
+#include "control/meta_file.h"
 #include "control/moves/forks.h"
 #include "control/moves/regrouping.h"
 #include "control/role.h"
@@ -83,6 +84,7 @@ struct cluster {
 
     struct data_dir *data_dir; /* NULL without persistence */
     struct data_dir_meta meta;
+    struct meta_file meta_file;
     struct members members; /* a lone node's: itself */
     struct buffer users;    /* meta/user_list.h */
     struct targets targets; /* cluster_targets keeps them up to date */
@@ -135,7 +137,7 @@ struct cluster {
     struct readiness readiness;
     struct switchover switchover;
     uint64_t promised_until_ns; /* meta.promised_ms may fall to what the options say */
-    uint64_t members_seen;      /* the epoch that peers and meta file know */
+    uint64_t members_seen;      /* the epoch that the links know */
     bool is_catching_up;        /* it has joined, and has not been ready yet */
     bool is_stopping;           /* a clean stop has begun */
     bool has_left;              /* no member any more: the node is to stop */
@@ -185,5 +187,3 @@ const char *cluster_leave_reason(const struct cluster *cluster);
 void cluster_leave_check(struct cluster *cluster);
 /* What this log's last process may have promised leaders holds for so long after a start. */
 void cluster_keep_promises(struct cluster *cluster);
-/* Writes the meta file, with the list as it stands.  Whoever writes it does so here. */
-MUST_USE int cluster_meta_write(struct cluster *cluster);

@@ -260,20 +260,6 @@ static void host_stats_reset(struct host *host)
 
 /* ── options ─────────────────────────────────────────────────────────────────────────────────── */
 
-/* A member that syncs less says so on disk first: after a power loss its next start must know. */
-static void relax_sync(struct node *node)
-{
-    struct config *config = node->config;
-    if (node->loading != NULL) {
-        return; /* the start writes it down */
-    }
-    bool is_lax = node->cluster.meta.is_clustered && config->appendfsync != AOF_SYNC_ALWAYS;
-    if (is_lax && !node->cluster.meta.was_lax && cluster_meta_write(&node->cluster) < 0) {
-        node->cluster.meta.was_lax = false;    /* The next try has to write it again. */
-        config->appendfsync = AOF_SYNC_ALWAYS; /* the log says why */
-    }
-}
-
 void node_tell_keyspace(const struct config *config, struct keyspace *keyspace)
 {
     bool is_lfu = config->maxmemory_policy == MAXMEMORY_ALLKEYS_LFU ||
@@ -339,7 +325,9 @@ static void apply_options(struct node *node)
     node_tell_files(node);
     tell_services(node);
     host_scripts_follow(node);
-    aof_set_sync(node->shard.aof, config->appendfsync);
+    if (node->loading == NULL) { /* Otherwise the start takes the policy, and writes it down. */
+        meta_file_follow_sync(&node->cluster);
+    }
     node_tell_keyspace(config, &node->shard.keyspace);
     host_notify_follow(node);
     if (node->cluster.forward != NULL) {
@@ -412,7 +400,6 @@ static int host_config_set(struct host *host, const struct slice *pairs, uint32_
     struct config_changes changes;
     int status = node_tls_config_set(node, pairs, count / 2, &changes, error);
     if (status == 0) {
-        relax_sync(node);
         apply_options(node);
         for (uint32_t i = 0; i + 1 < count; i += 2) {
             log_event(node->log, LOG_INFO, "config_set", LOG_SLICE("name", pairs[i]));

@@ -241,7 +241,7 @@ static enum host_change text_store(struct node *node, struct slice text, struct 
         return is_proposed ? HOST_CHANGE_OK : HOST_CHANGE_BUSY;
     }
     user_list_replace(&cluster->users, text);
-    int status = cluster->data_dir != NULL ? cluster_meta_write(cluster) : 0;
+    int status = cluster->data_dir != NULL ? meta_file_write(cluster) : 0;
     if (status < 0) {
         user_list_replace(&cluster->users, buffer_slice(&node->users_followed));
         data_dir_set_users(cluster->data_dir, buffer_slice(&cluster->users));

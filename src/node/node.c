@@ -184,8 +184,9 @@ int node_run_once(struct node *node)
     }
     verify_step(node->cluster.verify);
     node->cluster.role->flush(&node->cluster);
-    bool is_lingering = must_linger(node, events);
-    if (!is_lingering) {
+    bool is_held = meta_file_holds_log(&node->cluster.meta_file);
+    bool is_lingering = !is_held && must_linger(node, events);
+    if (!is_held && !is_lingering) {
         aof_flush(shard->aof, now_ns);
     }
     shard_apply_durable(shard); /* written on the spot, or in memory only: durable at once */
@@ -236,7 +237,7 @@ static uint32_t handle_events(struct node *node)
         if (UNLIKELY(event.kind == IO_EVENT_FILE) &&
             (scrub_take_event(&node->scrub, &event) ||
              free_space_take_event(&node->free_space, &event) ||
-             data_dir_take_event(node->cluster.data_dir, &event))) {
+             meta_file_take_event(&node->cluster, &event))) {
             continue;
         }
         if (event.owner == node->shard.aof) {
@@ -287,7 +288,10 @@ static uint64_t next_deadline_ns(const struct node *node)
     if (has_work) {
         return 0;
     }
-    uint64_t deadline_ns = min_u64(node->next_tick_ns, aof_deadline_ns(node->shard.aof));
+    uint64_t deadline_ns = node->next_tick_ns;
+    if (!meta_file_holds_log(&node->cluster.meta_file)) {
+        deadline_ns = min_u64(deadline_ns, aof_deadline_ns(node->shard.aof));
+    }
     deadline_ns = min_u64(deadline_ns, member_deadline_ns(&node->cluster));
     deadline_ns = min_u64(deadline_ns, node->stop.look_ns != 0 ? node->stop.look_ns : UINT64_MAX);
     deadline_ns = min_u64(deadline_ns, defrag_deadline_ns(&node->defrag));
@@ -514,14 +518,9 @@ static void note_segment(struct node *node)
     if (node->cluster.data_dir == NULL || segment == 0) {
         return; /* 0: it had no room for one yet */
     }
-    struct data_dir_meta *meta = &node->cluster.meta;
-    /* After a change to `always`, the lax writes are usually synced by the next segment. */
-    bool may_end_lax = segment != meta->aof_segment && meta->was_lax &&
-                       node->config->appendfsync == AOF_SYNC_ALWAYS;
-    meta->aof_segment = segment;
-    if (may_end_lax || !data_dir_note_segment(node->cluster.data_dir, segment)) {
-        int written = cluster_meta_write(&node->cluster);
-        (void)written; /* it is logged, and tried again */
+    if (segment != node->cluster.meta.aof_segment) {
+        node->cluster.meta.aof_segment = segment;
+        meta_file_write_soon(&node->cluster);
     }
 }
 
@@ -529,10 +528,10 @@ static void tend_files(struct node *node)
 {
     if (UNLIKELY(node->scrub.mend.wants_meta)) {
         node->scrub.mend.wants_meta = false;
-        int written = cluster_meta_write(&node->cluster);
-        (void)written; /* it is logged, and the scrub asks again */
+        meta_file_write_soon(&node->cluster);
     }
     note_segment(node);
+    meta_file_tick(&node->cluster);
     scrub_tick(&node->scrub);
 }
 
@@ -650,7 +649,7 @@ static void drain_files(struct node *node)
         while (io_next(node->io, &event)) {
             if (scrub_take_event(&node->scrub, &event) ||
                 free_space_take_event(&node->free_space, &event) ||
-                data_dir_take_event(node->cluster.data_dir, &event) ||
+                meta_file_take_event(&node->cluster, &event) ||
                 data_copy_take_event(node->cluster.forks.copy, &event)) {
                 continue;
             }

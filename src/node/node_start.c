@@ -457,7 +457,8 @@ int node_loaded(struct node *node, int status, struct recovery_result *result, c
     scrub_init(&node->scrub, &node->snapshots, node->cluster.verify, node->cluster.data_dir,
                config->data_dir);
     node_tell_files(node);
-    snapshots_members_written(&node->snapshots, node->cluster.members.index);
+    meta_file_start(&node->cluster);
+    snapshots_members_written(&node->snapshots, node->cluster.meta_file.written.index);
     upgrade_start(&node->cluster);
     node_open_pipeline(node);
     node_tier_start(node);
@@ -561,7 +562,7 @@ int node_joined(struct node *node, const struct join_welcome *welcome)
     cluster->meta.clustered_sequence = 0; /* never was alone */
     cluster->members = welcome->members;
     user_list_replace(&cluster->users, welcome->users);
-    int status = cluster_meta_write(cluster);
+    int status = meta_file_write(cluster);
     if (status == 0) {
         node->is_joining = false;
         cluster->is_catching_up = true;

@@ -29,8 +29,7 @@ void users_file_mark(struct node *node, struct slice text)
     }
     meta->users_file_digest = digest;
     meta->users_file_revision = revision;
-    int status = cluster_meta_write(cluster);
-    (void)status; /* it is logged, and a missing mark only keeps a file from being loaded */
+    meta_file_write_soon(cluster); /* A missing mark only keeps a file from being loaded. */
 }
 
 static void mark_if_loaded(struct node *node)

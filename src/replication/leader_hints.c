@@ -123,6 +123,11 @@ struct leader_hints_held leader_hints_held(const struct leader_hints *hints, uin
     return (struct leader_hints_held){ .epoch = 0 };
 }
 
+uint64_t leader_hints_own_epoch(const struct leader_hints *hints)
+{
+    return hints->written_epoch;
+}
+
 bool leader_hints_holds_nothing(const struct leader_hints *hints, uint64_t node, uint64_t epoch)
 {
     struct leader_hints_held held = leader_hints_held(hints, node);

@@ -71,21 +71,40 @@ struct copy {
     uint64_t generation;
     uint64_t birth; /* of its file, as it says itself */
     bool is_copied; /* that is not so */
+    /* It has the users as of this count of their changes. */
+    uint64_t users_changes;
     struct data_dir_meta meta;
 };
 
-/* A worker writes this copy, one operation after the other, into its own temporary file. */
-struct note {
-    /* `op` is under way. */
-    bool is_busy;
-    /* data_dir_write has been called since, so this copy is out of date. */
-    bool is_overtaken;
-    bool has_failed;
-    /* It replaces the copy with this index. */
-    unsigned older;
-    struct copy copy;
-    struct buffer bytes;
+/* One copy is written by these operations, in this order.  The spare is the next temporary file. */
+enum step {
+    STEP_NONE,
+    STEP_OPEN,
+    STEP_BIRTH,
+    STEP_WRITE,
+    STEP_TRUNCATE,
+    STEP_SYNC,
+    STEP_CLOSE,
+    STEP_RENAME,
+    STEP_SYNC_DIR,
+    STEP_SPARE_OPEN,
+    STEP_SPARE_WRITE,
+    STEP_SPARE_CLOSE,
+};
+
+/* A writer says which operation comes next.  Its owner runs that, or hands it to a worker. */
+struct writer {
+    enum step step;
     struct io_file_op op;
+    int file;
+    /* After this first error the writer only closes its file. */
+    int error;
+    /* It replaces the copy with this index, and then the other one if it `writes_both`. */
+    unsigned target;
+    bool writes_both;
+    bool may_have_renamed;
+    struct copy copy;
+    struct buffer users, bytes;
     char path[PATH_BYTES_MAX + NAME_BYTES_MAX], path_to[PATH_BYTES_MAX + NAME_BYTES_MAX];
 };
 
@@ -99,11 +118,9 @@ struct data_dir {
     bool may_have_written;
     struct copy copies[COPIES];
     struct buffer users;
-    bool has_new_users;        /* a copy may have others */
+    uint64_t users_changes;
     uint64_t users_generation; /* of the copy that they were read from */
-    /* The last data_dir_write has failed, so its caller knows more than the newest copy. */
-    bool is_behind;
-    struct note note;
+    struct writer background;
 };
 
 static int64_t dir_look(struct data_dir *dir);
@@ -195,7 +212,7 @@ struct slice data_dir_users(const struct data_dir *dir)
 void data_dir_set_users(struct data_dir *dir, struct slice text)
 {
     ASSERT(text.size <= USERS_STORED_BYTES_MAX);
-    dir->has_new_users |= !slice_equal(text, buffer_slice(&dir->users));
+    dir->users_changes += !slice_equal(text, buffer_slice(&dir->users));
     dir->users.size = 0;
     buffer_append_slice(&dir->users, text);
 }
@@ -218,8 +235,7 @@ void data_dir_close(struct data_dir *dir)
         if (dir->lock >= 0) {
             (void)run(dir, (struct io_file_op){ .kind = IO_FILE_CLOSE, .file = dir->lock });
         }
-        ASSERT(!dir->note.is_busy);
-        buffer_free(&dir->note.bytes);
+        ASSERT(!data_dir_is_busy(dir));
         buffer_free(&dir->users);
         mem_free(dir);
     }
@@ -577,116 +593,145 @@ static void copy_encode(const struct copy *copy, struct slice users, uint64_t bi
     buffer_append_slice(out, users);
 }
 
-/* Makes the temporary file this copy, over the blocks it may have, and syncs it if told to. */
-static int64_t temporary_write(struct data_dir *dir, const char *path, const struct copy *copy,
-                               bool sync)
+static struct io_file_op writer_op(const struct data_dir *dir, struct writer *writer)
 {
-    int64_t file = run(dir, (struct io_file_op){
-                                .kind = IO_FILE_OPEN,
-                                .path = path,
-                                .flags = IO_FILE_RDWR | IO_FILE_CREATE,
-                            });
-    if (file < 0) {
-        return file;
+    int file = writer->file;
+    size_t size = writer->bytes.size;
+    switch (writer->step) {
+    case STEP_OPEN:
+    case STEP_SPARE_OPEN:
+        return (struct io_file_op){ .kind = IO_FILE_OPEN,
+                                    .path = writer->path,
+                                    .flags = IO_FILE_RDWR | IO_FILE_CREATE };
+    case STEP_BIRTH:
+        return (struct io_file_op){ .kind = IO_FILE_BIRTH, .file = file };
+    case STEP_WRITE:
+    case STEP_SPARE_WRITE:
+        return (struct io_file_op){
+            .kind = IO_FILE_WRITE, .file = file, .data = writer->bytes.data, .size = size
+        };
+    case STEP_TRUNCATE:
+        return (struct io_file_op){ .kind = IO_FILE_TRUNCATE, .file = file, .offset = size };
+    case STEP_SYNC:
+        return (struct io_file_op){ .kind = IO_FILE_SYNC, .file = file };
+    case STEP_CLOSE:
+    case STEP_SPARE_CLOSE:
+        return (struct io_file_op){ .kind = IO_FILE_CLOSE, .file = file };
+    case STEP_RENAME:
+        (void)path_of(dir, writer->path_to, COPY_NAMES[writer->target]);
+        return (struct io_file_op){ .kind = IO_FILE_RENAME,
+                                    .path = writer->path,
+                                    .path_to = writer->path_to };
+    case STEP_SYNC_DIR:
+        return (struct io_file_op){ .kind = IO_FILE_SYNC_DIR, .path = dir->path };
+    case STEP_NONE:
+        break;
     }
-    struct buffer bytes = { 0 };
-    copy_encode(copy, buffer_slice(&dir->users), birth_of(dir, file) + copy->meta.stays_copy,
-                &bytes);
-    size_t size = bytes.size;
-    struct io_file_op op = {
-        .kind = IO_FILE_WRITE, .file = (int)file, .data = bytes.data, .size = size
-    };
-    int64_t result = run(dir, op);
-    buffer_free(&bytes);
-    if (result >= 0) {
-        op = (struct io_file_op){ .kind = IO_FILE_TRUNCATE, .file = (int)file, .offset = size };
-        result = run(dir, op);
-    }
-    if (result >= 0 && sync) {
-        result = run(dir, (struct io_file_op){ .kind = IO_FILE_SYNC, .file = (int)file });
-    }
-    (void)run(dir, (struct io_file_op){ .kind = IO_FILE_CLOSE, .file = (int)file });
-    return result;
+    UNREACHABLE();
 }
 
-/* Writes the temporary file and gives it the copy's name. */
-static int64_t copy_put(struct data_dir *dir, unsigned i, const struct copy *copy)
+static void writer_begin(const struct data_dir *dir, struct writer *writer,
+                         const struct data_dir_meta *meta, const char *temporary)
 {
-    char path[PATH_BYTES_MAX + NAME_BYTES_MAX];
-    char path_to[PATH_BYTES_MAX + NAME_BYTES_MAX];
-    (void)path_of(dir, path, "meta.tmp");
-    int64_t result = temporary_write(dir, path, copy, !MUTANT(MUT_META_NOT_SYNCED));
-    if (result < 0) {
-        return result;
-    }
-    dir->may_have_written = true;
-    result = run(dir, (struct io_file_op){ .kind = IO_FILE_RENAME,
-                                           .path = path,
-                                           .path_to = path_of(dir, path_to, COPY_NAMES[i]) });
-    if (result >= 0) {
-        result = run(dir, (struct io_file_op){ .kind = IO_FILE_SYNC_DIR, .path = dir->path });
-    }
-    if (result >= 0) {
-        /* Blocks for the next one.  Without them it will need room, that is all. */
-        (void)temporary_write(dir, path, copy, /* sync= */ false);
-    }
-    return result;
-}
-
-static int copy_write(struct data_dir *dir, unsigned i, const struct copy *copy)
-{
-    int64_t result = copy_put(dir, i, copy);
-    if (result == 0) {
-        dir->copies[i] = *copy;
-    }
-    return (int)result;
-}
-
-/* After this, a note cannot replace a copy any more: its rename has happened, or finds no file. */
-static int note_overtake(struct data_dir *dir)
-{
-    struct note *note = &dir->note;
-    note->is_overtaken = true;
-    if (!note->is_busy || note->op.kind != IO_FILE_RENAME || MUTANT(MUT_NOTE_RENAMES_LATE)) {
-        return 0;
-    }
-    int64_t result = run(dir, (struct io_file_op){ .kind = IO_FILE_UNLINK, .path = note->path });
-    return result == -ENOENT ? 0 : (int)result;
-}
-
-int data_dir_write(struct data_dir *dir, const struct data_dir_meta *meta)
-{
-    ASSERT(!dir->read_only);
+    ASSERT(!dir->read_only && writer->step == STEP_NONE);
     ASSERT(meta->cluster_version >= VERSION_OLDEST && meta->cluster_version <= VERSION_NEWEST);
     ASSERT(memchr(meta->node_id, '\0', DATA_DIR_ID_MAX) != NULL);
     ASSERT(memchr(meta->machine_boot, '\0', DATA_DIR_BOOT_MAX) != NULL);
     ASSERT(meta->members_size <= DATA_DIR_MEMBERS_BYTES_MAX);
     const struct copy *copies = dir->copies;
-    bool is_good[COPIES] = { copies[0].check == COPY_GOOD, copies[1].check == COPY_GOOD };
-    uint64_t newest = 0;
-    for (unsigned i = 0; i < COPIES; i++) {
-        newest = copies[i].generation > newest ? copies[i].generation : newest;
+    bool are_good = copies[0].check == COPY_GOOD && copies[1].check == COPY_GOOD;
+    unsigned older = copies[0].generation > copies[1].generation;
+    unsigned target = are_good ? older : copies[0].check == COPY_GOOD;
+    const struct copy *other = &copies[target ^ 1u];
+    *writer = (struct writer){
+        .step = STEP_OPEN,
+        .target = target,
+        /* Should one copy be lost, the other must not name an earlier version than the log has,
+         * nor let in a user who is gone. */
+        .writes_both = !are_good || other->users_changes != dir->users_changes ||
+                       other->meta.cluster_version != meta->cluster_version,
+        .copy = { .check = COPY_GOOD,
+                  .generation = copies[older ^ 1u].generation + 1,
+                  .users_changes = dir->users_changes,
+                  .meta = *meta },
+    };
+    buffer_append_slice(&writer->users, buffer_slice(&dir->users));
+    (void)path_of(dir, writer->path, temporary);
+}
+
+static enum step writer_after_copy(struct data_dir *dir, struct writer *writer)
+{
+    dir->copies[writer->target] = writer->copy;
+    if (!writer->writes_both) {
+        return STEP_SPARE_OPEN;
     }
-    struct copy copy = { .check = COPY_GOOD, .generation = newest + 1, .meta = *meta };
-    unsigned older =
-        is_good[1] && is_good[0] ? copies[0].generation > copies[1].generation : is_good[0];
-    /* Should one copy be lost, the other must not name an earlier version than the log has, nor
-     * let in a user who is gone. */
-    bool is_other_fit = is_good[0] && is_good[1] && !dir->has_new_users &&
-                        copies[older ^ 1u].meta.cluster_version == meta->cluster_version;
+    writer->writes_both = false;
+    writer->target ^= 1u;
+    writer->copy.generation += 1;
+    return STEP_OPEN;
+}
+
+/* Takes the result of a step, and returns the next.  Without a spare the next write needs room,
+ * which is no failure of this one. */
+static enum step writer_after(struct data_dir *dir, struct writer *writer, int64_t result)
+{
+    enum step step = writer->step;
+    bool may_fail = step == STEP_BIRTH || step == STEP_CLOSE || step >= STEP_SPARE_OPEN;
+    writer->error = writer->error == 0 && result < 0 && !may_fail ? (int)result : writer->error;
+    writer->may_have_renamed |= step == STEP_RENAME;
+    if (step == STEP_OPEN || step == STEP_SPARE_OPEN) {
+        writer->file = (int)result;
+    }
+    if (writer->file < 0 || step == STEP_SPARE_CLOSE) {
+        return STEP_NONE;
+    }
+    if (writer->error != 0 && step < STEP_SPARE_OPEN) {
+        return step < STEP_CLOSE ? STEP_CLOSE : STEP_NONE;
+    }
+    if (step == STEP_BIRTH) {
+        uint64_t birth = (result > 0 ? (uint64_t)result : 0) + writer->copy.meta.stays_copy;
+        writer->bytes.size = 0;
+        copy_encode(&writer->copy, buffer_slice(&writer->users), birth, &writer->bytes);
+    }
+    if (step == STEP_TRUNCATE && MUTANT(MUT_META_NOT_SYNCED)) {
+        return STEP_CLOSE;
+    }
+    return step == STEP_SYNC_DIR ? writer_after_copy(dir, writer) : (enum step)(step + 1);
+}
+
+static int writer_end(struct writer *writer)
+{
+    buffer_free(&writer->users);
+    buffer_free(&writer->bytes);
+    return writer->error;
+}
+
+/* After this, the worker cannot replace a copy any more: its rename has happened, or finds no file. */
+static int background_cancel(struct data_dir *dir)
+{
+    struct writer *writer = &dir->background;
+    writer->error = -ECANCELED;
+    if (writer->step != STEP_RENAME || MUTANT(MUT_META_RENAMED_LATE)) {
+        return 0;
+    }
+    int64_t result = run(dir, (struct io_file_op){ .kind = IO_FILE_UNLINK, .path = writer->path });
+    return result == -ENOENT ? 0 : (int)result;
+}
+
+int data_dir_write(struct data_dir *dir, const struct data_dir_meta *meta)
+{
     dir->may_have_written = false;
-    int result = note_overtake(dir);
-    if (result == 0) {
-        result = copy_write(dir, older, &copy);
+    int status = background_cancel(dir);
+    if (status < 0) {
+        return status;
     }
-    dir->is_behind = result < 0;
-    if (result < 0 || is_other_fit) {
-        return result;
+    struct writer writer = { .step = STEP_NONE };
+    writer_begin(dir, &writer, meta, data_dir_is_busy(dir) ? "meta.next" : "meta.tmp");
+    while (writer.step != STEP_NONE) {
+        writer.step = writer_after(dir, &writer, run(dir, writer_op(dir, &writer)));
     }
-    copy.generation += 1;
-    result = copy_write(dir, older ^ 1u, &copy);
-    dir->has_new_users &= result < 0;
-    return result;
+    dir->may_have_written = writer.may_have_renamed;
+    return writer_end(&writer);
 }
 
 bool data_dir_may_have_written(const struct data_dir *dir)
@@ -694,85 +739,38 @@ bool data_dir_may_have_written(const struct data_dir *dir)
     return dir->may_have_written;
 }
 
-/* ── noting a segment ────────────────────────────────────────────────────────────────────────── */
-
-static void note_submit(struct data_dir *dir, struct io_file_op op)
+static void background_submit(struct data_dir *dir)
 {
-    op.flags |= IO_FILE_BULK;
-    op.owner = &dir->note;
-    dir->note.op = op;
-    dir->note.is_busy = true;
-    io_file_submit(dir->io, &dir->note.op);
+    struct writer *writer = &dir->background;
+    writer->op = writer_op(dir, writer);
+    writer->op.owner = dir;
+    io_file_submit(dir->io, &writer->op);
 }
 
-bool data_dir_note_segment(struct data_dir *dir, uint64_t segment)
+void data_dir_write_begin(struct data_dir *dir, const struct data_dir_meta *meta)
 {
-    ASSERT(!dir->read_only);
-    struct note *note = &dir->note;
-    const struct copy *copies = dir->copies;
-    unsigned older = copies[0].generation > copies[1].generation;
-    if (note->is_busy || copies[older ^ 1u].meta.aof_segment == segment) {
-        return true;
-    }
-    if ((note->has_failed && !note->is_overtaken) || dir->is_behind || dir->has_new_users ||
-        copies[0].check != COPY_GOOD || copies[1].check != COPY_GOOD) {
-        return false;
-    }
-    note->is_overtaken = note->has_failed = false;
-    note->older = older;
-    note->copy = copies[older ^ 1u];
-    note->copy.generation += 1;
-    note->copy.meta.aof_segment = segment;
-    note_submit(dir, (struct io_file_op){ .kind = IO_FILE_OPEN,
-                                          .path = path_of(dir, note->path, "meta.next"),
-                                          .flags = IO_FILE_RDWR | IO_FILE_CREATE | IO_FILE_TRUNC });
-    return true;
+    writer_begin(dir, &dir->background, meta, "meta.tmp");
+    background_submit(dir);
 }
 
-static void note_write(struct data_dir *dir, int file, uint64_t birth)
+bool data_dir_owns(const struct data_dir *dir, const struct io_event *event)
 {
-    struct note *note = &dir->note;
-    note->bytes.size = 0;
-    copy_encode(&note->copy, buffer_slice(&dir->users), birth + note->copy.meta.stays_copy,
-                &note->bytes);
-    note_submit(dir, (struct io_file_op){ .kind = IO_FILE_WRITE,
-                                          .flags = IO_FILE_THEN_SYNC,
-                                          .file = file,
-                                          .data = note->bytes.data,
-                                          .size = note->bytes.size });
+    return dir != NULL && event->kind == IO_EVENT_FILE && event->owner == dir;
 }
 
-bool data_dir_take_event(struct data_dir *dir, const struct io_event *event)
+int data_dir_on_event(struct data_dir *dir)
 {
-    if (dir == NULL || event->kind != IO_EVENT_FILE || event->owner != &dir->note) {
-        return false;
+    struct writer *writer = &dir->background;
+    ASSERT(data_dir_is_busy(dir));
+    writer->step = writer_after(dir, writer, writer->op.result);
+    if (writer->step == STEP_NONE) {
+        return writer_end(writer);
     }
-    struct note *note = &dir->note;
-    const struct io_file_op done = note->op;
-    ASSERT(note->is_busy);
-    note->is_busy = false;
-    note->has_failed |= done.result < 0 && done.kind != IO_FILE_BIRTH;
-    bool counts = !note->has_failed && !note->is_overtaken && !dir->has_new_users;
-    if (done.kind == IO_FILE_OPEN && done.result >= 0) {
-        note_submit(dir, (struct io_file_op){ .kind = IO_FILE_BIRTH, .file = (int)done.result });
-    } else if (done.kind == IO_FILE_BIRTH && counts) {
-        note_write(dir, done.file, done.result > 0 ? (uint64_t)done.result : 0);
-    } else if (done.kind == IO_FILE_BIRTH || done.kind == IO_FILE_WRITE) {
-        note_submit(dir, (struct io_file_op){ .kind = IO_FILE_CLOSE, .file = done.file });
-    } else if (done.kind == IO_FILE_CLOSE && counts) {
-        (void)path_of(dir, note->path_to, COPY_NAMES[note->older]);
-        note_submit(dir, (struct io_file_op){ .kind = IO_FILE_RENAME,
-                                              .path = note->path,
-                                              .path_to = note->path_to });
-    } else if (done.kind == IO_FILE_RENAME && counts) {
-        note_submit(dir, (struct io_file_op){ .kind = IO_FILE_SYNC_DIR, .path = dir->path });
-    } else if (done.kind == IO_FILE_SYNC_DIR && counts) {
-        dir->copies[note->older] = note->copy;
-    }
-    return true;
+    background_submit(dir);
+    return -EINPROGRESS;
 }
 
 bool data_dir_is_busy(const struct data_dir *dir)
 {
-    return dir != NULL && dir->note.is_busy;
+    return dir != NULL && dir->background.step != STEP_NONE;
 }

@@ -160,6 +160,8 @@ void sim_node_clock_rate(struct sim_node *node, uint32_t rate_ppm);
 void sim_node_wall_step(struct sim_node *node, int64_t step_ms);
 const char *sim_node_name(const struct sim_node *node);
 uint64_t sim_node_turns(const struct sim_node *node); /* turns given so far: finds busy loops */
+/* Counts the file operations that its loop has run itself, and so has waited for. */
+uint64_t sim_node_blocking_operations(const struct sim_node *node);
 void sim_node_owner_set(struct sim_node *node, void *owner);
 void *sim_node_owner(const struct sim_node *node); /* for the driver */
 

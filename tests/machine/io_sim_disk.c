@@ -81,7 +81,13 @@ int64_t sim_file_run(struct io *base, struct io_file_op *op)
     }
     op->result = sim_io_tick(io) ? file_execute(io, op, io->node->disk.sequence) : -EIO;
     op_trace(io, op, "file-run");
+    io->node->blocking_operations += 1;
     return op->result;
+}
+
+uint64_t sim_node_blocking_operations(const struct sim_node *node)
+{
+    return node->blocking_operations;
 }
 
 static void done_push(struct sim_io *io, struct io_file_op *op)

@@ -220,7 +220,7 @@ struct sim_node {
     bool is_powered;
     uint64_t machine_boots; /* times it was switched on */
     uint64_t busy_until_ns;
-    uint64_t turns;
+    uint64_t turns, blocking_operations;
     uint64_t clock_true_ns;  /* at this true time ... */
     uint64_t clock_local_ns; /* ... the node's clock showed this */
     uint32_t clock_rate_ppm;

@@ -48,7 +48,7 @@ TEST(a_member_asks_to_be_admitted_again_beside_a_namesake_that_is_joining)
     stranger_boot(many, 0, "node3");
     struct cluster *cluster = cluster_on(many->machines[2]);
     cluster->meta.is_outside = true;
-    CHECK_EQ(cluster_meta_write(cluster), 0);
+    CHECK_EQ(meta_file_write(cluster), 0);
     many_crash(many, 1, /* power_loss= */ false);
     many_crash(many, 2, /* power_loss= */ false);
     many_boot(many, 2);

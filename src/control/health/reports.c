@@ -108,6 +108,9 @@ void reports_take_list(struct cluster *cluster)
         return;
     }
     cluster->reports->list_ms = cluster->consensus->now_ms + LIST_MS;
+    if (meta_file_holds_log(&cluster->meta_file)) {
+        return; /* One list after the other could hold the log back for good. */
+    }
     struct consensus *consensus = cluster->consensus;
     struct members *later = mem_alloc(sizeof(*later));
     struct slice users;
@@ -119,6 +122,7 @@ void reports_take_list(struct cluster *cluster)
         later->upgraded_to = cluster->members.upgraded_to;
         cluster->members = *later;
         user_list_replace(&cluster->users, users);
+        meta_file_precede_log(cluster);
     }
     mem_free(later);
     buffer_free(bytes);

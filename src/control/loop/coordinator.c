@@ -31,7 +31,6 @@
 
 enum {
     STEP_MS = 250,
-    META_RETRY_MS = 1000,     /* the meta file could not be written */
     FORMING_MS = 5000,        /* members that have stayed the same so long are all that come */
     FORMING_SAFE_MS = 600000, /* the same where the third one is missing */
 };
@@ -39,10 +38,7 @@ enum {
 _Static_assert((int)MEMBERS_GONE_MAX <= (int)PEER_REMOVED_MAX, "all are told");
 
 struct coordinator {
-    /* The meta file holds the list of members as of this index. */
-    uint64_t written_index;
-    uint64_t write_again_ms;
-    /* No replica is suspect, and the meta file says so. */
+    /* No replica is suspect, and the meta file has been told. */
     bool is_settled;
     /* The log has last named this number of partitions that the node leads. */
     uint32_t leading;
@@ -61,10 +57,9 @@ struct coordinator {
 static void note_leading(struct cluster *cluster);
 static void note_shortage(struct cluster *cluster);
 
-struct coordinator *coordinator_new(uint64_t written_index, bool is_settled)
+struct coordinator *coordinator_new(bool is_settled)
 {
     struct coordinator *coordinator = mem_zalloc(sizeof(*coordinator));
-    coordinator->written_index = written_index;
     coordinator->is_settled = is_settled;
     return coordinator;
 }
@@ -128,29 +123,14 @@ bool coordinator_on_peer_event(struct cluster *cluster, const struct peer_event 
 
 /* ── the step ────────────────────────────────────────────────────────────────────────────────── */
 
-/* The meta file is the meta group's snapshot: it holds what has been applied before the log that
- * led there may go. */
-static void meta_follow(struct cluster *cluster)
+/* The node tells the others the epoch of a list that is on its disk. */
+static uint64_t epoch_to_tell(struct cluster *cluster, bool are_many)
 {
-    struct coordinator *coordinator = cluster->coordinator;
-    uint64_t now_ms = cluster->consensus->now_ms;
-    bool is_old = cluster->members.index != coordinator->written_index;
-    if (LIKELY(!is_old) || now_ms < coordinator->write_again_ms) {
-        return;
+    struct list_mark written = cluster->meta_file.written;
+    if (!are_many) {
+        return written.epoch;
     }
-    if (cluster_meta_write(cluster) == 0) {
-        coordinator->written_index = cluster->members.index;
-    } else {
-        coordinator->write_again_ms = now_ms + META_RETRY_MS;
-    }
-}
-
-/* The epoch of the list of members, once the disk has just this list; else 0. */
-static uint64_t coordinator_written_epoch(const struct cluster *cluster)
-{
-    const struct coordinator *coordinator = cluster->coordinator;
-    bool is_written = coordinator != NULL && coordinator->written_index == cluster->members.index;
-    return is_written ? cluster->members.epoch : 0;
+    return reports_epoch(cluster, written.index == cluster->members.index ? written.epoch : 0);
 }
 
 /* A node whose suspect replicas have become whole says so to its next start. */
@@ -158,7 +138,8 @@ static void settle(struct cluster *cluster)
 {
     struct coordinator *coordinator = cluster->coordinator;
     if (!coordinator->is_settled && recovery_is_settled(cluster->consensus)) {
-        coordinator->is_settled = cluster_meta_write(cluster) == 0;
+        coordinator->is_settled = true;
+        meta_file_write_soon(cluster);
         log_event(cluster->log, LOG_INFO, "replicas_whole");
     }
 }
@@ -166,11 +147,10 @@ static void settle(struct cluster *cluster)
 void coordinator_step(struct cluster *cluster)
 {
     const struct consensus *consensus = cluster->consensus;
-    meta_follow(cluster);
+    meta_file_follow(cluster);
     wait_replicas_step(cluster->acks);
-    uint64_t epoch = coordinator_written_epoch(cluster);
     bool are_many = members_are_many(&cluster->members);
-    leader_hints_step(cluster->hints, are_many ? reports_epoch(cluster, epoch) : epoch,
+    leader_hints_step(cluster->hints, epoch_to_tell(cluster, are_many),
                       cluster->shard->keyspace.cluster_version);
     removal_step(cluster);
     forks_step(cluster);

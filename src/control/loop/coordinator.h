@@ -17,9 +17,8 @@ struct coordinator;
 struct cluster;
 struct peer_event;
 
-/* written_index: of the list of members that the meta file holds.  is_settled: no replica of this
- * node is suspect. */
-struct coordinator *coordinator_new(uint64_t written_index, bool is_settled);
+/* is_settled: no replica of this node is suspect. */
+struct coordinator *coordinator_new(bool is_settled);
 void coordinator_free(struct coordinator *coordinator); /* NULL is allowed */
 
 /* Once per iteration of a member's loop. */

@@ -254,7 +254,7 @@ void cluster_start(struct cluster *cluster, const struct layout *layout,
     cluster->removal =
         removal_new(cluster->data_dir != NULL ? config->data_dir : NULL, ground.partitions + 1);
     forks_start(cluster);
-    cluster->coordinator = coordinator_new(cluster->members.index, recovery_is_settled(consensus));
+    cluster->coordinator = coordinator_new(recovery_is_settled(consensus));
     cluster->hellos = hellos_new();
     cluster->distances = distances_new();
     cluster->leadership = leadership_new();
@@ -324,7 +324,7 @@ int cluster_begin(struct cluster *cluster)
                  cluster->config->appendfsync); /* the next sync covers all there is */
     cluster->meta.is_clustered = true;
     cluster->meta.clustered_sequence = aof_stats(cluster->shard->aof).next_sequence;
-    int status = cluster_meta_write(cluster);
+    int status = meta_file_write(cluster);
     if (status < 0) {
         cluster->meta.is_clustered = false;
         /* A start as a member would drop whatever this node logs alone from now on. */

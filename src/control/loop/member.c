@@ -222,11 +222,15 @@ static void step(struct cluster *cluster)
     if (cluster->members.epoch != cluster->members_seen) {
         coordinator_members_changed(cluster);
     }
+    uint64_t list_index = cluster->members.index;
     snapshot_transfers_step(cluster->transfers);
+    if (UNLIKELY(cluster->members.index != list_index)) {
+        meta_file_precede_log(cluster);
+    }
     if (LIKELY(!cluster->meta.is_outside)) {
         gossip_step(cluster);
     }
-    coordinator_step(cluster); /* writes a list of members that was received before the log does */
+    coordinator_step(cluster);
     switchover_step(cluster);
     reports_step(cluster);
     quorum_loss_step(cluster);

@@ -171,7 +171,7 @@ int cluster_refound(struct cluster *cluster)
     meta->is_outside = false;
     log_event(cluster->log, LOG_WARN, "cluster_refounded", LOG_U64("members_before", before.count),
               LOG_STR("meaning", "this node's data is a new cluster's; the old one is another"));
-    return cluster_meta_write(cluster);
+    return meta_file_write(cluster);
 }
 
 int cluster_admitted(struct cluster *cluster, const struct join_welcome *welcome)
@@ -185,7 +185,7 @@ int cluster_admitted(struct cluster *cluster, const struct join_welcome *welcome
     if (upgrade_follow(cluster)) {
         /* The latest users; they may stay, as they are newer than either list of members. */
         user_list_replace(&cluster->users, welcome->users);
-        status = cluster_meta_write(cluster);
+        status = meta_file_write(cluster);
     }
     if (status < 0) {
         cluster->members = before;
@@ -297,8 +297,7 @@ bool cluster_has_asked_around(struct cluster *cluster)
     cluster->has_asked_around = true;
     if (cluster->meta.stays_copy) {
         cluster->meta.stays_copy = false;
-        int written = cluster_meta_write(cluster);
-        (void)written; /* it is logged, and the next start would only ask again */
+        meta_file_write_soon(cluster);
     }
     return true;
 }

@@ -27,7 +27,7 @@ static bool rise(struct cluster *cluster, uint8_t version)
     }
     cluster->meta.cluster_version = version;
     if (cluster->data_dir != NULL && !MUTANT(MUT_VERSION_UNWRITTEN) &&
-        cluster_meta_write(cluster) < 0) {
+        meta_file_write(cluster) < 0) {
         cluster->meta.cluster_version = before;
         cluster->upgrade.retry_ms = cluster->shard->timer_ms + RETRY_MS;
         return false;

@@ -140,6 +140,9 @@ static enum need mend_flaw(struct scrub_mend *mend, struct scrub_flaw *flaw)
 {
     switch (flaw->file.kind) {
     case REREAD_META:
+        if (data_dir_is_busy(mend->data_dir)) {
+            return NEED_TIME;
+        }
         return data_dir_copy_generation(mend->data_dir, (unsigned)flaw->file.number) == 0
                    ? NEED_META
                    : NEED_NOTHING;

@@ -236,50 +236,55 @@ TEST(a_copy_gets_its_name_only_when_it_is_synced)
 }
 
 /* Even steps run the worker's operation, and odd ones hand over its event. */
-static void note_step(struct disk *disk, struct data_dir *dir, unsigned step)
+static void worker_step(struct disk *disk, struct data_dir *dir, unsigned step, int *status)
 {
     struct io_event event;
     if (step % 2 == 0) {
         disk_run_all(disk);
     } else if (io_next(&disk->io, &event)) {
-        CHECK(data_dir_take_event(dir, &event));
+        CHECK(data_dir_owns(dir, &event));
+        *status = data_dir_on_event(dir);
     }
 }
 
-enum { NOTE_STEPS = 14 };
+enum { WORKER_STEPS = 40 };
 
-TEST(a_segment_is_noted_by_a_worker_and_never_undoes_a_later_write)
+TEST(a_worker_writes_both_copies_and_never_undoes_a_later_write)
 {
-    for (unsigned write_at = 0; write_at <= NOTE_STEPS; write_at++) {
+    for (unsigned write_at = 0; write_at <= WORKER_STEPS; write_at++) {
         struct disk *disk = prepared(5);
         struct data_dir_meta meta;
         struct data_dir *dir = NULL;
         CHECK_EQ(open_dir(disk, false, &meta, &dir), DATA_DIR_EXISTING);
-        struct data_dir_meta wanted = meta;
-        wanted.aof_segment = 100;
-        uint64_t opens = disk->counts[IO_FILE_OPEN];
-        CHECK(data_dir_note_segment(dir, 100));
+        struct data_dir_meta wanted = meta_make(7);
+        uint64_t opens = disk->counts[IO_FILE_OPEN], renames = disk->counts[IO_FILE_RENAME];
+        data_dir_set_users(dir, slice_from("user ann"));
+        data_dir_write_begin(dir, &wanted);
         CHECK_EQ(disk->counts[IO_FILE_OPEN], opens);
-        for (unsigned step = 0; step < NOTE_STEPS; step++) {
+        int status = -EINPROGRESS, expected = 0;
+        for (unsigned step = 0; step < WORKER_STEPS; step++) {
             if (step == write_at) {
+                expected = data_dir_is_busy(dir) ? -ECANCELED : 0;
                 wanted = meta_make(6);
                 CHECK_EQ(data_dir_write(dir, &wanted), 0);
             }
-            note_step(disk, dir, step);
+            worker_step(disk, dir, step, &status);
         }
-        CHECK(data_dir_note_segment(dir, wanted.aof_segment) && !data_dir_is_busy(dir));
+        CHECK(status == expected && disk->counts[IO_FILE_RENAME] >= renames + 2);
         data_dir_close(dir);
         CHECK_EQ(open_dir(disk, false, &meta, &dir), DATA_DIR_EXISTING);
         CHECK(meta_equal(&meta, &wanted) && !data_dir_is_copied(dir) && detail[0] == 0);
+        CHECK(slice_equal(data_dir_users(dir), slice_from("user ann")));
         data_dir_close(dir);
         CHECK_EQ(disk_open_handles(disk), 0);
         disk_free(disk);
     }
 }
 
-TEST(a_note_that_fails_is_left_to_the_caller)
+TEST(a_worker_that_fails_says_so_and_closes_its_file)
 {
-    static const int kinds[] = { IO_FILE_OPEN, IO_FILE_WRITE, IO_FILE_RENAME, IO_FILE_SYNC_DIR };
+    static const int kinds[] = { IO_FILE_OPEN, IO_FILE_WRITE,  IO_FILE_TRUNCATE,
+                                 IO_FILE_SYNC, IO_FILE_RENAME, IO_FILE_SYNC_DIR };
     for (size_t i = 0; i < ARRAY_COUNT(kinds); i++) {
         struct disk *disk = prepared(5);
         struct data_dir_meta meta;
@@ -287,13 +292,12 @@ TEST(a_note_that_fails_is_left_to_the_caller)
         CHECK_EQ(open_dir(disk, false, &meta, &dir), DATA_DIR_EXISTING);
         disk->fail_kind = kinds[i];
         disk->fail_result = -ENOSPC;
-        CHECK(data_dir_note_segment(dir, 100));
-        for (unsigned step = 0; step < NOTE_STEPS; step++) {
-            note_step(disk, dir, step);
+        data_dir_write_begin(dir, &meta);
+        int status = 0;
+        for (unsigned step = 0; step < WORKER_STEPS; step++) {
+            worker_step(disk, dir, step, &status);
         }
-        CHECK(!data_dir_note_segment(dir, 100));
-        CHECK(data_dir_write(dir, &meta) < 0);
-        CHECK(!data_dir_note_segment(dir, 100));
+        CHECK_EQ(status, -ENOSPC);
         data_dir_close(dir);
         CHECK_EQ(disk_open_handles(disk), 0);
         disk_free(disk);

@@ -196,7 +196,7 @@ static bool users_have_spread(const struct dispatch *dispatch, struct waiting_an
             return false;
         }
     }
-    return true;
+    return leader_hints_own_epoch(dispatch->hints) >= waiting->epoch;
 }
 
 static bool waiting_is_done(const struct dispatch *dispatch, struct waiting_answer *waiting)
