@@ -382,6 +382,10 @@ enum propose_result shard_propose_split(struct shard *shard, struct replica *rep
 {
     const struct key_parts *parts = key_parts_split(
         &shard->parts, &shard->keyspace, proposal->command, proposal->argc, proposal->argv);
+    /* A partition takes a number once, so it would apply only the first chunk. */
+    if (UNLIKELY(parts->has_chunks) && proposal->origin->node != 0) {
+        return PROPOSE_TOO_LARGE;
+    }
     struct append append = { .shard = shard, .replica = replica };
     struct speculation *speculation = speculation_of(&append);
     struct entry batch;

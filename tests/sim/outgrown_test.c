@@ -40,11 +40,23 @@ static void check_large_sets(struct machine *machine)
     }
 }
 
+/* On a standalone node each record of a partition has an index of its own. */
+static void check_set_is_cut(struct machine *machine)
+{
+    const struct shard *shard = &machine->minidb->shard;
+    uint32_t partition = keyspace_partition(&shard->keyspace, slice_from("k"));
+    uint64_t before = shard->groups[partition].applied;
+    CHECK(begins(set_large(machine, /* is_numbered= */ false), "+OK"));
+    CHECK_EQ(shard->groups[partition].applied - before, 2);
+    CHECK(begins(ASK(machine, "DEL", "{k}0", "{k}1", "{k}2", "other"), ":4"));
+}
+
 TEST(an_mset_that_exceeds_an_entry_is_whole)
 {
     struct machine *machine = machine_make(1);
     sim_world_options(machine->world)->segment_bytes_max = 64 << 10;
     start(machine);
+    check_set_is_cut(machine);
     check_large_sets(machine);
     machine_free(machine);
 
@@ -52,6 +64,29 @@ TEST(an_mset_that_exceeds_an_entry_is_whole)
         several_with(1, 3, (const char *const[]){ "aof-segment-size", "16mb", NULL });
     sim_world_options(nodes.world)->segment_bytes_max = 64 << 10;
     check_large_sets(nodes.first);
+    several_free(&nodes);
+}
+
+static void check_set_is_refused(struct machine *machine, bool is_numbered)
+{
+    CHECK(begins(set_large(machine, is_numbered), "-ERR the request, or a part"));
+    CHECK(begins(ASK(machine, "DBSIZE"), ":0"));
+}
+
+TEST(at_version_0_2_an_mset_that_cannot_be_whole_writes_nothing)
+{
+    struct machine *machine = machine_make(1);
+    sim_world_options(machine->world)->segment_bytes_max = 64 << 10;
+    option(machine, "initial-cluster-version", "0.2");
+    start(machine);
+    check_set_is_cut(machine);
+    check_set_is_refused(machine, /* is_numbered= */ true);
+    machine_free(machine);
+
+    struct several nodes =
+        several_with(1, 2, (const char *const[]){ "initial-cluster-version", "0.2", NULL });
+    sim_world_options(nodes.world)->segment_bytes_max = 64 << 10;
+    check_set_is_refused(nodes.leader, /* is_numbered= */ false);
     several_free(&nodes);
 }
 
