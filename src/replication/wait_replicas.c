@@ -306,12 +306,14 @@ static void tell(struct wait_replicas *acks, struct slice body)
 /* ── watches ─────────────────────────────────────────────────────────────────────────────────── */
 
 /* Notes where the groups stand that we lead, if we did not lead them before.  Who leads without a
- * lease may have been replaced: somebody else knows then. */
+ * lease may have been replaced: somebody else knows then.  A frozen group may have given way to
+ * others, and the asker would take its slot for one of theirs. */
 static void watch_note(struct consensus *consensus, struct ack_watch *watch)
 {
     for (uint32_t i = 0; i + 1 < consensus->count; i++) {
         const struct raft *raft = consensus->replicas[i]->raft;
-        if (watch->targets[i] == 0 && raft_lease_holds(raft, consensus->now_ms)) {
+        if (watch->targets[i] == 0 && !consensus->replicas[i]->is_frozen &&
+            raft_lease_holds(raft, consensus->now_ms)) {
             watch->targets[i] = raft_last_index(raft);
             if (watch->needs_sync) {
                 watch->sequence = aof_recorded(consensus->aof);

@@ -131,4 +131,69 @@ TEST(endless_waits_at_all_nodes_starve_no_other)
     several_free(&nodes);
 }
 
+/* ── splits and merges ───────────────────────────────────────────────────────────────────────── */
+
+static struct consensus *consensus_on(const struct machine *machine)
+{
+    return machine->minidb->shard.consensus;
+}
+
+/* No third follower exists, so the client waits until its time is up. */
+TEST(a_wait_goes_on_in_the_new_groups)
+{
+    struct several nodes = unsynced(7, 3, "0.7");
+    for (uint32_t round = 0; round < 4; round++) {
+        bool splits = round % 2 == 0;
+        CHECK(begins(ASK(nodes.first, "SET", "k", "v"), "+OK"));
+        send_text(nodes.first, round < 2 ? "WAIT 3 4000\r\n" : "WAITAOF 1 3 4000\r\n");
+        CHECK(begins(ASK(nodes.second, "CONFIG", "SET", "CLUSTER", "groups", splits ? "16" : "1"),
+                     "+OK"));
+        CHECK_EQ(answers(nodes.first, 3000)[0], '\0');
+        CHECK_EQ(consensus_on(nodes.first)->count - 1, splits ? 16 : 1);
+        CHECK(begins(answers(nodes.first, 1500), round < 2 ? ":2\r\n" : both));
+    }
+    several_free(&nodes);
+}
+
+static void hand_all_groups_to(const struct several *nodes, const struct machine *heir)
+{
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        struct consensus *consensus = consensus_on(nodes->machines[i]);
+        for (uint32_t slot = 0; nodes->machines[i] != heir && slot + 1 < consensus->count; slot++) {
+            (void)consensus_transfer(consensus, consensus->replicas[slot],
+                                     consensus_on(heir)->options.node);
+        }
+    }
+    wait_ms(nodes, 20);
+}
+
+/* The late node still leads the old groups, whose followers all have their last entry. */
+TEST(the_leader_of_an_old_group_does_not_vouch_for_a_new_one)
+{
+    for (uint32_t at = 0; at < 3; at++) {
+        struct several nodes = several_with(8, 3, (const char *const[]){ "groups", "4", NULL });
+        struct machine *asked = nodes.machines[(at + 1) % 3];
+        struct consensus *late = consensus_on(nodes.machines[at]);
+        struct replica *meta = consensus_replica(late, GROUP_META);
+        hand_all_groups_to(&nodes, nodes.machines[at]);
+        send_text(asked, "CONFIG SET CLUSTER groups 2\r\n");
+        for (uint32_t i = 0; i < 100000 && consensus_on(asked)->count != 2 + 1; i++) {
+            meta->halt_index = late->members->attempt.groups != 0 ? meta->applied : 0;
+            pass(asked, SECOND / 20000, /* until_answer= */ false);
+        }
+        (void)answers(asked, 1);
+        CHECK(consensus_on(asked)->count == 2 + 1 && late->count == 4 + 1);
+        char key[] = "a";
+        while (keyspace_partition(&asked->minidb->shard.keyspace, slice_from(key)) < 8) {
+            key[0]++; /* The first group waits for the late node to campaign. */
+        }
+        CHECK(begins(ASK(asked, "SET", key, "v"), "+OK"));
+        CHECK(begins(ASK(asked, "WAIT", "2", "100"), ":1\r\n"));
+        meta->halt_index = 0;
+        consensus_touch(late, meta);
+        CHECK(begins(ASK(asked, "WAIT", "2", "0"), ":2\r\n"));
+        several_free(&nodes);
+    }
+}
+
 TEST_MAIN
