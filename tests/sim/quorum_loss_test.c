@@ -238,6 +238,54 @@ TEST(a_node_that_has_only_just_gone_silent_is_not_given_up)
     several_free(&nodes);
 }
 
+/* ── a list of members that lacks a node ─────────────────────────────────────────────────────── */
+
+static void halt_list(const struct machine *machine, bool halts)
+{
+    meta_on(machine)->halt_index = halts ? meta_on(machine)->applied : 0;
+    consensus_touch(machine->minidb->shard.consensus, meta_on(machine));
+}
+
+/* A fourth node has taken over the only copies of some groups, and node3 does not know of it. */
+static struct several with_unknown_member(void)
+{
+    static const char *const options[] = { "replication-factor", "1", "groups", "16", NULL };
+    struct several nodes = several_with(6, 3, options);
+    write_keys(nodes.machines[0], "a");
+    halt_list(nodes.machines[2], true);
+    nodes.machines[nodes.count++] = member_start(nodes.world, 4, options);
+    wait_ms(&nodes, 20000);
+    CHECK_EQ(nodes.machines[2]->minidb->cluster.members.count, 3);
+    CHECK(nodes.machines[3]->minidb->shard.consensus->leaders_count > 0);
+    return nodes;
+}
+
+TEST(a_node_with_an_old_list_recovers_nothing)
+{
+    struct several nodes = with_unknown_member();
+    struct machine *asked = nodes.machines[2];
+    CHECK(begins(ASK(asked, "CLUSTER", "RECOVER", "node2"),
+                 "-TRYAGAIN this node's list of members is not the latest: ask node"));
+    halt_list(asked, false);
+    wait_ms(&nodes, 5000);
+    check_keys(asked, "$1\r\na");
+    several_free(&nodes);
+}
+
+TEST(a_list_that_catches_up_while_the_reports_come_recovers_nothing)
+{
+    struct several nodes = with_unknown_member();
+    struct machine *asked = nodes.machines[2];
+    sim_node_pause(nodes.machines[0]->node, SECOND / 10);
+    sim_node_pause(nodes.machines[1]->node, SECOND / 10);
+    send_text(asked, "CLUSTER RECOVER node2\r\n");
+    wait_ms(&nodes, 10);
+    halt_list(asked, false);
+    CHECK(begins(answers(asked, 5000), "-TRYAGAIN nothing was changed: the list of members"));
+    check_keys(asked, "$1\r\na");
+    several_free(&nodes);
+}
+
 /* ── an older copy of the only voter ─────────────────────────────────────────────────────────── */
 
 TEST(a_copy_that_votes_alone_takes_no_write_until_all_have_answered)

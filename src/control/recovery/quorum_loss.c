@@ -61,6 +61,8 @@ struct quorum_loss {
     /* The command that it was asked. */
     enum { LOSS_IDLE, LOSS_ASKING, LOSS_ORDERED } state;
     uint64_t id, until_ms, ask_ms;
+    /* The lost disks and the witnesses were taken from the list of members of this epoch. */
+    uint64_t epoch;
     struct lost_disks lost;
     struct witness witnesses[MEMBERS_MAX];
     uint32_t witnesses_count;
@@ -251,6 +253,7 @@ static bool members_sort(struct cluster *cluster, const struct node_set *named,
     struct quorum_loss *loss = cluster->loss;
     ASSERT(loss->state == LOSS_IDLE);
     ASSERT(loss->witnesses_count == 0);
+    loss->epoch = cluster->members.epoch;
     loss->lost.count = 0;
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         const struct member *member = &cluster->members.items[i];
@@ -499,7 +502,9 @@ static void decide(struct cluster *cluster)
     struct buffer orders[MEMBERS_MAX] = { 0 };
     uint32_t slots = cluster->consensus->count;
     struct buffer losses = { 0 };
-    if (!plan_make(cluster, orders, &losses)) {
+    if (cluster->members.epoch != loss->epoch) { /* A new member may have the best copies. */
+        fail(loss, "TRYAGAIN nothing was changed: the list of members was updated meanwhile", "");
+    } else if (!plan_make(cluster, orders, &losses)) {
         fail(loss, "ERR a node sent a malformed report; nothing was changed", "");
     } else if (plan_count(loss, slots, LOSS_STUCK) > 0) {
         fail(loss,
