@@ -190,31 +190,78 @@ TEST(a_write_that_was_replaced_is_not_done)
     world_free(world);
 }
 
+static void message_from_host_1(struct machine *host, struct raft_message message)
+{
+    struct peer_hello hello = { .number = number_of(1), .incarnation = 1001, .boot = 1 };
+    char bytes[RAFT_WIRE_HEAD_BYTES_MAX];
+    size_t size = raft_wire_head_write(&message, bytes);
+    consensus_on_up(host->node.cluster.consensus, 12345, &hello);
+    CHECK(consensus_on_frame(host->node.cluster.consensus, 12345, slice_make(bytes, size)));
+    consensus_on_down(host->node.cluster.consensus, 12345);
+}
+
+/* Raft sees a response before it is given the entries that are queued. */
+static void depose(struct machine *host)
+{
+    message_from_host_1(host, (struct raft_message){ .kind = RAFT_MESSAGE_APPEND_RESPONSE,
+                                                     .term = replica_at(host, 0)->term + 1,
+                                                     .is_rejected = true });
+}
+
 /* What was not given to raft yet when leadership ends is surely not done, and said so at once. */
 TEST(a_queued_write_of_a_deposed_leader)
 {
     struct world *world = world_ready(3, 12);
     make_leader(world, 0, 0);
     struct machine *host = &world->hosts[0];
-    struct peer_hello hello = { .number = number_of(1), .incarnation = 1001, .boot = 1 };
-    struct raft_message message = {
-        .kind = RAFT_MESSAGE_APPEND_RESPONSE,
-        .term = replica_at(host, 0)->term + 1,
-        .is_rejected = true,
-    };
-    char bytes[RAFT_WIRE_HEAD_BYTES_MAX];
-    size_t size = raft_wire_head_write(&message, bytes);
     uint32_t write = ask_write(host, 0);
     uint32_t read = ask_read(host, 0, write);
-    consensus_on_up(host->node.cluster.consensus, 12345, &hello);
-    CHECK(consensus_on_frame(host->node.cluster.consensus, 12345, slice_make(bytes, size)));
-    consensus_on_down(host->node.cluster.consensus, 12345);
+    depose(host);
     CHECK(!replica_is_leader(replica_at(host, 0)));
     CHECK(!replica_has_queued(replica_at(host, 0)));
     world_run(world, 2);
     CHECK_EQ(world->ops[write].fate, OP_NOT_DONE);
     world_run(world, 2000);
     CHECK(world->ops[read].fate != OP_OPEN);
+    check_history(world);
+    world_free(world);
+}
+
+/* Like a script that only reads, it has run ahead of the log and waits to be confirmed. */
+static uint32_t ask_speculating(struct machine *host, const char *answer)
+{
+    uint32_t at = op_new(host, 0, /* is_write= */ false);
+    struct pending pending = { .kind = PENDING_ANSWER,
+                               .behind = replica_at(host, 0)->window_last,
+                               .asker = asker_remote(0, at + 1, 0),
+                               .command = command_lookup(slice_from("get")),
+                               .answer = mem_zalloc(sizeof(struct buffer)) };
+    buffer_append_text(pending.answer, answer);
+    consensus_confirm(host->node.cluster.consensus, replica_at(host, 0), pending);
+    return at;
+}
+
+TEST(reads_behind_a_refused_write_see_all_before_it_and_nothing_of_it)
+{
+    struct world *world = world_new(3, 12);
+    world->request_timeout_ms = 60000;
+    world_start(world);
+    world_run(world, 2000);
+    make_leader(world, 0, 0);
+    struct machine *host = &world->hosts[0];
+    (void)ask_write(host, 0);
+    world_run(world, 200);
+    uint32_t write = ask_write(host, 0);
+    uint32_t read = ask_read(host, 0, write);
+    uint32_t dirty = ask_speculating(host, "$16\r\n0000000100000002\r\n");
+    depose(host);
+    world_run(world, 2);
+    CHECK_EQ(world->ops[write].fate, OP_NOT_DONE);
+    CHECK_EQ(world->ops[read].fate, OP_DONE);
+    CHECK_EQ(world->ops[read].length, 1);
+    make_leader(world, 0, 0);
+    world_run(world, 1000);
+    CHECK_EQ(world->ops[dirty].fate, OP_NOT_DONE);
     check_history(world);
     world_free(world);
 }
@@ -287,6 +334,51 @@ TEST(a_group_that_has_ended_does_not_hear_its_successor)
     regroup_thaw(host->node.cluster.consensus, end.attempt); /* aborted: the term is its own */
     append_from_host_1(host, &end.term, 1, 0);
     CHECK_EQ(raft_term(replica->raft), end.term);
+    world_free(world);
+}
+
+/* A node that has missed a split and a merge takes the new group for the old one of that number. */
+TEST(a_vote_in_a_new_group_holds_when_the_node_learns_of_the_layout)
+{
+    for (uint64_t later = 0; later <= 2; later += 2) {
+        struct world *world = world_ready(3, 12);
+        make_leader(world, 0, 1);
+        struct machine *host = &world->hosts[0];
+        struct layout layout = { .generation = 3, .groups = GROUPS, .index = 5000, .term = 4000 };
+        uint64_t term = layout.term + later;
+        message_from_host_1(host, (struct raft_message){ .kind = RAFT_MESSAGE_VOTE,
+                                                         .term = term,
+                                                         .index = layout.index,
+                                                         .log_term = layout.term,
+                                                         .is_transfer = true });
+        CHECK_EQ(raft_voted_for(replica_at(host, 0)->raft), number_of(1));
+        regroup_replicas(host->node.cluster.consensus, &layout);
+        message_from_host_1(
+            host, (struct raft_message){ .kind = RAFT_MESSAGE_HEARTBEAT, .term = term - 1 });
+        const struct raft *raft = replica_at(host, 0)->raft;
+        CHECK_EQ(raft_leader(raft), 0);
+        CHECK_EQ(raft_term(raft), term);
+        CHECK_EQ(raft_voted_for(raft), number_of(1));
+        CHECK_EQ(raft_term(replica_at(host, 1)->raft), layout.term);
+        world_free(world);
+    }
+}
+
+TEST(requests_that_wait_in_an_old_group_are_answered)
+{
+    struct world *world = world_of_rounds(12);
+    make_leader(world, 0, 0);
+    world_run(world, 100);
+    struct machine *host = &world->hosts[0];
+    world_isolate(world, 0, true);
+    uint32_t write = ask_write(host, 0);
+    uint32_t read = ask_read(host, 0, write);
+    world_run(world, 10);
+    struct layout layout = { .generation = 3, .groups = GROUPS, .index = 5000, .term = 4000 };
+    regroup_replicas(host->node.cluster.consensus, &layout);
+    answers_collect(host);
+    CHECK_EQ(world->ops[write].fate, OP_UNKNOWN);
+    CHECK_EQ(world->ops[read].fate, OP_NOT_DONE);
     world_free(world);
 }
 
