@@ -308,6 +308,31 @@ TEST(writes_wait_for_snapshots_that_fall_behind)
 }
 
 /* It waits for a read, or for a snapshot.  The disk is not so slow that others lead instead. */
+/* With one of these delays the value arrives between two attempts. */
+TEST(a_transaction_that_gave_way_to_a_disk_finds_its_value_when_it_returns)
+{
+    struct several nodes = TIERED(11, 4, "groups", "16", "maxmemory", "1gb");
+    struct machine *asked = nodes.machines[0], *slow = nodes.machines[2];
+    char near[16], far[16], line[96];
+    key_find(nodes.machines[1], NULL, near);
+    key_find(slow, NULL, far);
+    tier_on(slow)->room_max = 0;
+    for (uint32_t delay_ms = 340; delay_ms <= 500; delay_ms += 20) {
+        (void)snprintf(line, sizeof(line), "MSET %s ant %s bee", near, far);
+        CHECK(replies(asked, line, "+OK"));
+        cool_all(&nodes);
+        (void)snprintf(line, sizeof(line), "FAULT DISK DELAY %u", delay_ms);
+        CHECK(replies(slow, line, "+OK"));
+        uint64_t loads = tier_on(slow)->loads;
+        (void)snprintf(line, sizeof(line), "EXEC 3 APPEND %s s 2 GET %s", near, far);
+        CHECK(replies(asked, line, "*2\r\n:4\r\n$3\r\nbee\r\n"));
+        CHECK_EQ(tier_on(slow)->loads, loads + 1);
+        CHECK(replies(slow, "FAULT DISK DELAY 0", "+OK"));
+        wait_ms(&nodes, 1000);
+    }
+    end_well(&nodes);
+}
+
 TEST(a_transaction_that_waits_for_a_disk_keeps_no_locks_in_other_groups)
 {
     for (uint32_t is_behind = 0; is_behind < 2; is_behind++) {

@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/order.h"
 #include "partition/locks.h"
 #include "partition/shard.h"
 #include "storage/snapshot/cold_reads.h"
@@ -127,6 +128,12 @@ static uint64_t unload_first(struct unloader *unloader)
     return freed;
 }
 
+void unloader_overdraw(struct unloader *unloader, uint64_t for_ms)
+{
+    unloader->awaited_until_ms =
+        max_u64(unloader->awaited_until_ms, unloader->shard->timer_ms + for_ms);
+}
+
 /* The oldest value on probation was read for a request that has not run yet.  If that left, the
  * request would read it on the spot. */
 static bool is_awaited(struct unloader *unloader)
@@ -135,7 +142,7 @@ static bool is_awaited(struct unloader *unloader)
     if (unloader->head != unloader->tail &&
         !cold_reads_are_done(shard->keyspace.cold_reads,
                              unloader->queue[unloader->head & (unloader->capacity - 1)].ticket)) {
-        unloader->awaited_until_ms = shard->timer_ms + OVERDRAFT_MS;
+        unloader_overdraw(unloader, OVERDRAFT_MS);
     }
     return shard->timer_ms < unloader->awaited_until_ms && !MUTANT(MUT_AWAITED_VALUE_LEAVES);
 }

@@ -45,6 +45,8 @@ void unloader_note_load(struct unloader *unloader, struct cold_key key, uint64_t
 /* Frees about `excess` bytes, in a bounded time; returns how many. */
 uint64_t unloader_step(struct unloader *unloader, uint64_t room, uint64_t excess,
                        uint64_t overdraft);
+/* Allows the overdraft for so long, because a request will come back for its values. */
+void unloader_overdraw(struct unloader *unloader, uint64_t for_ms);
 /* A hand that has found nothing rests until this. */
 void unloader_wake(struct unloader *unloader);
 /* All that can leave, however long that takes. */

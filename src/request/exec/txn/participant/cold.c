@@ -6,10 +6,15 @@
  */
 #include "request/exec/txn/participant/participant.h"
 
+#include "base/mutant.h"
 #include "db/room.h"
 #include "partition/tier/tier.h"
 #include "partition/tier/wants.h"
+#include "request/exec/leader/lock_wait.h"
 #include "wire/forward_wire.h"
+
+/* A transaction that has given way is back within so many times lock_patience_ms. */
+enum { REST_PATIENCES = 2 };
 
 static void want_by_key(const struct keyspace *keyspace, struct wire body, struct buffer *keys)
 {
@@ -108,9 +113,15 @@ bool job_awaits_disk(struct participant *participant, struct job *job)
     return true;
 }
 
-/* The next attempt asks for what is cold then. */
+/* The next attempt asks for what is cold then.  Values that arrive while the transaction rests have
+ * to stay, or each attempt would read them anew. */
 enum job_outcome job_leave_disk(struct participant *participant, const struct job *job)
 {
-    cold_reads_give_up(&participant->shard->tier->reads, job->cold_ticket);
+    struct shard *shard = participant->shard;
+    cold_reads_give_up(&shard->tier->reads, job->cold_ticket);
+    if (!MUTANT(MUT_VALUE_LEAVES_IN_REST)) {
+        unloader_overdraw(&shard->tier->unloader,
+                          REST_PATIENCES * (uint64_t)lock_patience_ms(shard));
+    }
     return job_say_stuck(participant, job, /* hash= */ 0);
 }
