@@ -73,18 +73,22 @@ def factor_of(value):
 
 
 class Watcher(threading.Thread):
-    """Looks at the settings of all nodes, and keeps in which order each showed what."""
+    """Looks at the settings of all nodes, and keeps in which order each showed what.
+
+    A killed node may not have noted its last commits, so each process counts by itself."""
 
     def __init__(self, nodes):
         super().__init__(daemon=True)
         self.nodes, self.is_over = nodes, False
-        self.seen = {node.number: [] for node in nodes.nodes}
+        self.seen = {}
 
     def run(self):
         while not self.is_over:
             for node in self.nodes.nodes:
                 try:
-                    self.seen[node.number].append(settings(node))
+                    process, found = node.process, settings(node)
+                    if process.poll() is None:
+                        self.seen.setdefault((node.number, process.pid), []).append(found)
                 except cluster.FAILURES:
                     pass
             time.sleep(0.005)
@@ -186,7 +190,8 @@ class AnyNode(harness.TestCase):
             # NOQUORUM and TRYAGAIN are definite; others have no place here.
             for value, answer in refused.items():
                 self.assertTrue(answer.startswith(("NOQUORUM", "TRYAGAIN")), (value, answer))
-            for number, seen in watcher.seen.items():
+            self.assertGreaterEqual(len(watcher.seen), 3)
+            for (number, _), seen in watcher.seen.items():
                 values = [value for _, value in seen if value >= 1000]
                 self.assertEqual(values, sorted(values), f"n{number} went back")
                 self.assertEqual([v for v in values if v in refused], [], f"n{number}")
