@@ -175,6 +175,7 @@ void meta_file_follow(struct cluster *cluster)
 void meta_file_precede_log(struct cluster *cluster)
 {
     cluster->meta_file.log_awaits_index = MUTANT(MUT_LOG_PASSES_LIST) ? 0 : cluster->members.index;
+    meta_file_follow(cluster);
 }
 
 void meta_file_follow_sync(struct cluster *cluster)

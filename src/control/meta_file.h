@@ -6,7 +6,7 @@
  * hesitates.  What relies on the file waits for it instead:
  *
  *   - the release of the log, and the epoch that the node reports, follow `written`;
- *   - the log is held back behind a list that came from another node and not from its own entries;
+ *   - the log is held back behind a list that its next records rely on;
  *   - a laxer `appendfsync` takes effect when the file warns of it.
  */
 #pragma once
@@ -51,8 +51,8 @@ void meta_file_tick(struct cluster *cluster);
 
 /* Writes the list of members if it has changed.  A member calls it once per iteration. */
 void meta_file_follow(struct cluster *cluster);
-/* The list has just been replaced by another node's.  A start would find a hole in the meta group
- * if the log's record of that reached the disk first. */
+/* The log's next records rely on the present list, which is another node's or has a new layout.
+ * A start could not make sense of them if they reached the disk first. */
 void meta_file_precede_log(struct cluster *cluster);
 static inline bool meta_file_holds_log(const struct meta_file *file)
 {

@@ -29,7 +29,10 @@ void users_file_mark(struct node *node, struct slice text)
     }
     meta->users_file_digest = digest;
     meta->users_file_revision = revision;
-    meta_file_write_soon(cluster); /* A missing mark only keeps a file from being loaded. */
+    /* A node that is loading does not know its members yet, and writes the file when it does. */
+    if (node->loading == NULL) {
+        meta_file_write_soon(cluster); /* A missing mark only keeps a file from being loaded. */
+    }
 }
 
 static void mark_if_loaded(struct node *node)

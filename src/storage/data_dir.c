@@ -699,6 +699,13 @@ static enum step writer_after(struct data_dir *dir, struct writer *writer, int64
     return step == STEP_SYNC_DIR ? writer_after_copy(dir, writer) : (enum step)(step + 1);
 }
 
+static void writer_run(struct data_dir *dir, struct writer *writer)
+{
+    while (writer->step != STEP_NONE) {
+        writer->step = writer_after(dir, writer, run(dir, writer_op(dir, writer)));
+    }
+}
+
 static int writer_end(struct writer *writer)
 {
     buffer_free(&writer->users);
@@ -726,9 +733,12 @@ int data_dir_write(struct data_dir *dir, const struct data_dir_meta *meta)
         return status;
     }
     struct writer writer = { .step = STEP_NONE };
-    writer_begin(dir, &writer, meta, data_dir_is_busy(dir) ? "meta.next" : "meta.tmp");
-    while (writer.step != STEP_NONE) {
-        writer.step = writer_after(dir, &writer, run(dir, writer_op(dir, &writer)));
+    writer_begin(dir, &writer, meta, "meta.tmp");
+    writer_run(dir, &writer);
+    if (writer.error == 0 && !data_dir_is_busy(dir)) { /* The worker needs a spare, too. */
+        (void)path_of(dir, writer.path, "meta.next");
+        writer.step = STEP_SPARE_OPEN;
+        writer_run(dir, &writer);
     }
     dir->may_have_written = writer.may_have_renamed;
     return writer_end(&writer);
@@ -749,7 +759,7 @@ static void background_submit(struct data_dir *dir)
 
 void data_dir_write_begin(struct data_dir *dir, const struct data_dir_meta *meta)
 {
-    writer_begin(dir, &dir->background, meta, "meta.tmp");
+    writer_begin(dir, &dir->background, meta, "meta.next");
     background_submit(dir);
 }
 

@@ -13,6 +13,7 @@ import resource
 import signal
 import socket
 import subprocess
+import tempfile
 import threading
 import time
 import unittest
@@ -197,6 +198,22 @@ class Loading(harness.TestCase):
             nodes[2].wait_serving()
             await_true("it has followed", lambda: nodes[2].command("GET", "key:7") == "8")
             self.check_names_and_uptime(nodes)
+
+    def test_a_member_that_saves_its_users_while_it_loads_stays_a_member(self):
+        with tempfile.NamedTemporaryFile() as users, \
+                cluster.Quick(3, "--aclfile", users.name) as nodes:
+            self.assertEqual(cluster.ask_until_node(nodes[0], "ACL", "SETUSER", "ann"), "OK")
+            await_true("n3 has her", lambda: "ann" in nodes[2].command("ACL", "USERS"))
+            nodes[2].stop()
+            standstill = Standstill(nodes[2].directory)
+            nodes[2].start(wait=False)
+            await_true("it saves", lambda: nodes[2].command("ACL", "SAVE") == "OK")
+            standstill.release()
+            nodes[2].wait_serving()
+            self.assertEqual(nodes[2].stop(), 0)
+            self.assertEqual(cluster.ask_until_node(nodes[0], "SET", "key", "new"), "OK")
+            nodes[2].start()
+            self.assertEqual(cluster.ask_until_node(nodes[2], "GET", "key"), "new")
 
     def check_names_and_uptime(self, nodes):
         """The third has just begun: what it says of the others is what they say of themselves."""

@@ -158,7 +158,7 @@ class Many(Case):
         self.change(nodes[0], "LOAD")
         cluster.await_true("n1 has the users", lambda: "event=users_loaded" in nodes[0].log())
         nodes[0].signal(signal.SIGSTOP)
-        temporary = pathlib.Path(nodes[0].directory, "meta.tmp")
+        temporary = pathlib.Path(nodes[0].directory, "meta.next")
         os.waitpid(nodes[0].process.pid, os.WUNTRACED)
         temporary.unlink(missing_ok=True)
         temporary.mkdir()           # its meta files cannot be written

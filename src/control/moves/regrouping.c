@@ -153,6 +153,7 @@ static void take_layout(struct cluster *cluster)
     quorum_leave_groups(cluster->quorum);
     verify_leave_groups(cluster->verify);
     regroup_replicas(consensus, &cluster->members.layout);
+    meta_file_precede_log(cluster);
     removal_regroup(cluster);
     snapshot_transfers_go_on(cluster->transfers);
     rebalance_regroup(cluster);
