@@ -690,7 +690,8 @@ static enum aof_read record_bad(struct aof_reader *reader)
     uint64_t sequence = segment->limit;
     bool resumes = resume_search(reader, &offset, &sequence);
     (void)hole_follows(reader, &unreadable, &missing);
-    if (!resumes && unreadable) { /* it is to blame */
+    unreadable |= missing != 0 && segment->limit == UINT64_MAX; /* No later file can be read. */
+    if (!resumes && unreadable) {                               /* it is to blame */
         segment_leave(reader);
         return AOF_READ_AGAIN;
     }
