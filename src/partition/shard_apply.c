@@ -770,6 +770,17 @@ static void apply_record(struct shard *shard, struct shard_stage *stage)
     }
 }
 
+/* A partition that is ahead of this entry, but of an earlier term, is of another history. */
+COLD static void check_ahead(struct shard *shard, struct replica *replica,
+                             const struct entry *entry)
+{
+    for (uint32_t i = 0; i < replica->width && !replica_is_whole(replica); i++) {
+        const struct group *group = &shard->groups[replica->first + i];
+        replica->is_contradicted |= !group->is_damaged && entry->index <= group->base_index &&
+                                    entry->term > group->base_term;
+    }
+}
+
 /* An entry that Raft has committed. */
 static void apply_entry(struct shard *shard, struct shard_stage *stage)
 {
@@ -779,8 +790,11 @@ static void apply_entry(struct shard *shard, struct shard_stage *stage)
     ASSERT(!stage->has_key ||
            keyspace_partition(&shard->keyspace, stage->decoded.argv[1]) == entry->group);
     if (stage->place == 0) {
-        if (UNLIKELY(entry->term > replica->applied_term) && replica->orphans.hold_group) {
-            orphans_rule_out(replica, entry->term);
+        if (UNLIKELY(entry->term > replica->applied_term)) {
+            check_ahead(shard, replica, entry);
+            if (replica->orphans.hold_group) {
+                orphans_rule_out(replica, entry->term);
+            }
         }
         settle(shard, replica, entry->index, entry->term);
         if (UNLIKELY(replica_has_waiting_reads(replica)) && !MUTANT(MUT_WRITE_BEFORE_READ)) {

@@ -4,7 +4,7 @@
  *
  * The judge: all nodes read what was written last, and the files that were set aside have the rest.
  */
-#include "several.h"
+#include "bad_log.h"
 
 #include "node/check.h"
 #include "storage/data_aside.h"
@@ -260,6 +260,45 @@ TEST(the_old_leader_returns_to_a_snapshot)
     CHECK(raft_first_index(replica_on(&scene.nodes, scene.behind)->raft) > 2 * LOST);
     boot(scene.old);
     end_with_one_history(&scene, NEW + 2 * LOST);
+}
+
+/* The returning node's log fits both histories.  Only one partition has the lost writes. */
+static struct scene snapshot_forked_new(void)
+{
+    struct scene scene = three_new(15, "1");
+    struct sim_node *shelf = sim_node_new(scene.nodes.world, "shelf2");
+    sim_disk_copy(shelf, scene.old->node, /* is_volume= */ true);
+    count_up(scene.old, "{k}lost", LOST);
+    CHECK(begins(ASK(scene.old, "SAVE"), "+OK"));
+    scene.lost = 0;
+    roll_back(&scene);
+    scene.lost = LOST;
+    keep_only_snapshot(scene.old, shelf, scene.nodes.partition);
+    run(&scene, 3000);
+    return scene;
+}
+
+/* The node restarts without a copy, after it has applied the first entry of the new term. */
+TEST(a_write_contradicts_a_snapshot_that_is_ahead_of_the_log)
+{
+    struct scene scene = snapshot_forked_new();
+    boot(scene.old);
+    cluster_on(scene.old)->forks.retry_ms = UINT64_MAX;
+    run(&scene, 3000);
+    stop(scene.old);
+    count_up(scene.behind, "{k}new", NEW);
+    boot(scene.old);
+    end_with_one_history(&scene, NEW);
+}
+
+TEST(a_snapshot_is_contradicted_although_its_partition_is_not_written)
+{
+    struct scene scene = snapshot_forked_new();
+    boot(scene.old);
+    run(&scene, 3000);
+    count_up(scene.behind, "elsewhere", LOST);
+    count_up(scene.behind, "{k}new", NEW);
+    end_with_one_history(&scene, NEW);
 }
 
 TEST(the_old_leader_wins_the_meta_group_and_loses_the_data)
