@@ -1,22 +1,15 @@
 /*
- * lost_files_test.c — a member starts with only some of the files of a group of several partitions.
+ * lost_files_test.c — a node starts with only some of its files, or with bad records in its log.
  */
-#include "bad_files.h"
-#include "several.h"
+#include "bad_log.h"
+
+#include "storage/wal/aof_reader.h"
 
 static void crash(const struct several *nodes, struct machine *machine)
 {
     cut_off(nodes, machine);
     sim_node_crash(machine->node, /* power_loss= */ false);
     stop(machine);
-}
-
-static void remove_all(struct machine *machine, const char *prefix)
-{
-    char path[PATH_BYTES];
-    for (uint32_t i = 0; i < 100 && path_of(machine, prefix, 0, path); i++) {
-        CHECK(sim_disk_remove(machine->node, path));
-    }
 }
 
 /* The group's log goes on from the snapshots of its other partitions, which lack the key. */
@@ -78,6 +71,115 @@ TEST(a_partition_stands_where_its_former_group_has_left_it)
           kv_entry_version(entry) <= machine->minidb->shard.groups[nodes.partition].applied);
     CHECK(!replica_is_whole(replica_on(&nodes, machine)));
     several_free(&nodes);
+}
+
+/* The replica drops all entries behind its last commit hint, and has acknowledged one of them. */
+TEST(a_replica_whose_log_raft_refuses_does_not_vote)
+{
+    struct several nodes = several_new(3, 3);
+    struct machine *machine = nodes.first;
+    const struct replica *replica = replica_on(&nodes, machine);
+    stop(nodes.second);
+    CHECK(begins(ASK(nodes.leader, "INCR", "k"), ":1"));
+    stop(nodes.leader);
+    uint64_t index = raft_last_index(replica->raft);
+    struct entry malformed = { .kind = ENTRY_CONFIG,
+                               .group = (uint16_t)replica->group,
+                               .body = slice_from("\x7f") };
+    log_behind(machine, replica, 1, malformed);
+    stop(machine);
+    start(machine);
+    CHECK(raft_last_index(replica_on(&nodes, machine)->raft) < index);
+    start(nodes.second);
+    wait_ms(&nodes, 5000);
+    CHECK(begins(ASK(machine, "GET", "k"), "-NOQUORUM"));
+    start(nodes.leader);
+    wait_ms(&nodes, 5000);
+    stop(machine);
+    start(machine);
+    CHECK(!raft_is_suspect(replica_on(&nodes, machine)->raft));
+    wait_ms(&nodes, 5000);
+    CHECK(begins(ASK(machine, "GET", "k", "ALL"), "$1\r\n1"));
+    several_free(&nodes);
+}
+
+/* A standalone node logs a record for each partition.  No key may show its value from before. */
+TEST(a_transaction_with_a_broken_record_is_not_served_in_part)
+{
+    static const char *const keys[] = { "a", "b", "c" };
+    for (uint32_t i = 0; i < 2 * 3; i++) {
+        struct machine *machine = machine_make(i);
+        option(machine, "partitions", "16");
+        option(machine, "aof-segment-size", "64kb");
+        start(machine);
+        CHECK(begins(ASK(machine, "MSET", "a", "0", "b", "0", "c", "0"), "+OK"));
+        uint64_t first = aof_recorded(machine->minidb->shard.aof) + 1;
+        CHECK(begins(ASK(machine, "EXEC", "2", "INCR", "a", "2", "INCR", "b", "2", "INCR", "c"),
+                     "*3"));
+        CHECK_EQ(aof_recorded(machine->minidb->shard.aof), first + 2);
+        CHECK(begins(ASK(machine, "MSET", "{a}2", "1", "{b}2", "1", "{c}2", "1"), "+OK"));
+        pass(machine, 3 * SECOND, /* until_answer= */ false); /* The watermark is written. */
+        stop(machine);
+        harm_record(machine, first + i / 2, i % 2 * AOF_RECORD_HEADER_BYTES);
+        start(machine);
+        uint32_t refused = 0;
+        for (uint32_t key = 0; key < 3; key++) {
+            const char *answer = ASK(machine, "GET", keys[key]);
+            refused += answer[0] == '-';
+            CHECK(begins(answer, answer[0] == '-' ? "-CLUSTERDOWN" : "$1\r\n1"));
+        }
+        CHECK_EQ(refused, 1);
+        machine_free(machine);
+    }
+}
+
+static uint64_t last_layout_record(const struct machine *machine)
+{
+    struct aof_reader *reader = NULL;
+    struct aof_record record;
+    uint64_t sequence = 0;
+    CHECK_EQ(aof_reader_open(machine->io, "/data", /* identity= */ 0, &reader), 0);
+    while (aof_reader_next(reader, &record) == AOF_READ_RECORD) {
+        sequence = record.type == AOF_LAYOUT ? record.sequence : sequence;
+    }
+    aof_reader_close(reader);
+    return sequence;
+}
+
+/* A split is one batch: the layout, and a log begin and a hard state for each group.  The
+ * member must not help to elect the one who has missed the write after it. */
+TEST(a_member_recovers_from_a_broken_record_in_a_split)
+{
+    for (uint32_t i = 0; i < 2 * (1 + 2 * 2); i++) {
+        struct several nodes = several_new(4, 3);
+        struct machine *machine = nodes.first;
+        CHECK(begins(ASK(nodes.leader, "INCR", "k"), ":1"));
+        CHECK(begins(ASK(nodes.leader, "CONFIG", "SET", "CLUSTER", "groups", "2"), "+OK"));
+        wait_ms(&nodes, 2000);
+        CHECK_EQ(machine->minidb->shard.consensus->count, 2 + 1);
+        stop(nodes.second);
+        wait_ms(&nodes, 2000);
+        CHECK(begins(ASK(nodes.leader, "INCR", "k"), ":2"));
+        wait_ms(&nodes, i % 2 * 2000); /* With a commit hint, the next start applies the write. */
+        uint64_t first = last_layout_record(machine);
+        stop(nodes.leader);
+        stop(machine);
+        harm_record(machine, first + i / 2, AOF_RECORD_HEADER_BYTES);
+        start(machine);
+        start(nodes.second);
+        wait_ms(&nodes, 5000);
+        const char *answer = ASK(nodes.second, "GET", "k");
+        CHECK(begins(answer, answer[0] == '-' ? "-NOQUORUM" : "$1\r\n2"));
+        start(nodes.leader);
+        wait_ms(&nodes, 10000);
+        CHECK_EQ(verify_stats(verify_on(machine)).keys_wrong, 0);
+        stop(machine);
+        start(machine);
+        CHECK(!raft_is_suspect(replica_on(&nodes, machine)->raft));
+        wait_ms(&nodes, 5000);
+        CHECK(begins(ASK(machine, "GET", "k", "ALL"), "$1\r\n2"));
+        several_free(&nodes);
+    }
 }
 
 TEST_MAIN

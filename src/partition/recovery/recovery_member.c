@@ -615,13 +615,18 @@ static void take_vacated(struct recovery_member *member, struct group_log *log, 
     log->older_index = log->needed_sequence = 0;
 }
 
+static struct group_log *log_before(const struct recovery_member *member,
+                                    const struct log_begin *begin, uint32_t partition)
+{
+    uint32_t width = begin->width_before;
+    return group_log_of(member, group_number(partition / width * width, width));
+}
+
 /* Whether the group that owned the partition before has left it as the record means it. */
 static bool has_ended(const struct recovery_member *member, const struct log_begin *begin,
                       uint32_t partition)
 {
-    uint32_t width = begin->width_before;
-    const struct group_log *before =
-        group_log_of(member, group_number(partition / width * width, width));
+    const struct group_log *before = log_before(member, begin, partition);
     if (before == NULL || member->bases[partition].is_missing) {
         return false;
     }
@@ -642,6 +647,12 @@ static bool take_begin(struct recovery_member *member, struct group_log *log,
         struct partition_base *base = &member->bases[p];
         bool is_later = base->index > 0 && base->index >= begin.base.index;
         base->is_missing = !is_later && begin.attempt != 0 && !has_ended(member, &begin, p);
+        struct group_log *before = log_before(member, &begin, p);
+        if (before != NULL && begin.attempt > member->layout.generation) {
+            /* The layout's record is lost.  The node may start with the former group, which lacks
+             * what this one has acknowledged. */
+            before->lost_sequence = record->sequence;
+        }
     }
     const struct partition_base *oldest = oldest_base(member, record->group, 0);
     struct partition_base base = { .index = begin.base.index,
