@@ -9,6 +9,7 @@
 #include "partition/recovery/recovery_internal.h"
 
 #include "base/mem.h"
+#include "base/order.h"
 #include "io/io.h"
 #include "io/log.h"
 #include "partition/snapshot/group_aux.h"
@@ -545,9 +546,19 @@ static int judge_cut(struct recovery *recovery)
     return -EINVAL;
 }
 
+/* A member's log goes on behind every record that its other files speak of. */
+static void go_behind_snapshots(struct recovery *recovery)
+{
+    uint64_t newest = recovery->member.clustered_sequence;
+    for (uint32_t i = 0; i < recovery->shard->keyspace.count; i++) {
+        newest = max_u64(newest, recovery->member.bases[i].sequence);
+    }
+    recovery->next_sequence = max_u64(recovery->next_sequence, newest + 1);
+}
+
 /* A member without any log gets everything from a majority of others; the next start sees that its
  * log begins late.  Not one that has begun a new cluster: its snapshots may say that it votes
- * alone.  The new log begins behind every record that its other files speak of. */
+ * alone. */
 static bool begin_without_log(struct recovery *recovery)
 {
     const struct recovery_member *member = &recovery->member;
@@ -555,12 +566,7 @@ static bool begin_without_log(struct recovery *recovery)
         recovery->options->meta->refounded_sequence != 0) {
         return false;
     }
-    uint64_t newest = member->clustered_sequence;
-    for (uint32_t i = 0; i < recovery->shard->keyspace.count; i++) {
-        uint64_t sequence = member->bases[i].sequence;
-        newest = sequence > newest ? sequence : newest;
-    }
-    recovery->next_sequence = newest + 1;
+    go_behind_snapshots(recovery);
     return true;
 }
 
@@ -585,6 +591,9 @@ static int find_end(struct recovery *recovery)
                        "--recover salvage",
                        recovery->options->dir, (unsigned long long)newest);
         return -EINVAL;
+    }
+    if (recovery->options->refounds) { /* Else they would pass for the new cluster's snapshots. */
+        go_behind_snapshots(recovery);
     }
     leave_gap(recovery);
     recovery->next_segment = newest + 1;

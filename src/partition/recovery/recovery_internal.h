@@ -81,7 +81,7 @@ struct raft_config recovery_member_config_of_others(const struct recovery_member
 
 /* All that was written below `sequence` is committed, and nobody else votes.  is_now: the new
  * cluster begins with this start; else the meta file, the meta group's snapshot, is of the new
- * one. */
+ * one.  Returns false if it has skipped an entry that cannot be applied. */
 bool recovery_member_refound(struct recovery_member *member, uint64_t sequence, bool is_now);
 
 /* ── recovery_lanes.c: the same, by several threads ──────────────────────────────────────────────

@@ -262,13 +262,14 @@ static bool apply_to_partition(struct recovery_member *member, const struct entr
     return replay_apply(member->shard, entry);
 }
 
+/* A part that fails stops no other, because a later start may find it in a snapshot. */
 static bool apply_batch(struct recovery_member *member, struct slice left)
 {
     struct slice bytes;
     struct entry part;
     bool is_good = true;
-    while (is_good && entry_next_part(&left, &bytes)) {
-        is_good = entry_decode(bytes, &part) && apply_to_partition(member, &part, bytes);
+    while (entry_next_part(&left, &bytes)) {
+        is_good = entry_decode(bytes, &part) && apply_to_partition(member, &part, bytes) && is_good;
     }
     return is_good;
 }
@@ -279,10 +280,10 @@ static bool apply_commands(struct recovery_member *member, struct entry left)
     char *room = mem_alloc(left.body.size +
                            (size_t)PIPELINE_BATCH * (ENTRY_HEADER_BYTES + ENTRY_STAMP_BYTES));
     bool is_good = true;
-    while (is_good && left.body.size > 0) {
+    for (uint32_t count = 1; count > 0 && left.body.size > 0;) {
         struct entry commands[PIPELINE_BATCH];
         struct slice bytes[PIPELINE_BATCH];
-        uint32_t count = 0;
+        count = 0;
         for (char *to = room; count < PIPELINE_BATCH && entry_next_command(&left, &commands[count]);
              to += bytes[count++].size) {
             const struct entry *command = &commands[count];
@@ -290,12 +291,12 @@ static bool apply_commands(struct recovery_member *member, struct entry left)
             memcpy(to + entry_header_size(command), command->body.data, command->body.size);
             bytes[count] = slice_make(to, entry_header_size(command) + command->body.size);
         }
-        is_good = count > 0;
+        is_good &= count > 0;
         if (is_good && member->lanes == NULL) {
             shard_fetch_recovered(member->shard, bytes, count);
         }
-        for (uint32_t i = 0; is_good && i < count; i++) {
-            is_good = apply_to_partition(member, &commands[i], bytes[i]);
+        for (uint32_t i = 0; i < count; i++) {
+            is_good &= apply_to_partition(member, &commands[i], bytes[i]);
         }
     }
     mem_free(room);
@@ -371,6 +372,27 @@ bool group_log_commit_to(struct recovery_member *member, struct group_log *log,
 
 /* ── another cluster's end ───────────────────────────────────────────────────────────────────── */
 
+/* Applies all that is kept.  Returns false if it has skipped an entry that cannot be applied. */
+static bool apply_all(struct recovery_member *member, struct group_log *log)
+{
+    uint32_t number = group_log_number(member, log);
+    bool is_good = true;
+    log->committed = group_log_last(log);
+    while (!apply_committed(member, log)) {
+        is_good = false;
+        log_event(member->log, LOG_ERROR, "replica_damaged", LOG_GROUP(number),
+                  LOG_U64("good_to_index", log->applied - 1),
+                  LOG_U64("next_index", log->applied + 1),
+                  LOG_STR("detail", "an entry cannot be applied"));
+        log_map_reset(&log->map, log->applied, log->applied_term); /* No follower may get it. */
+        if (number == GROUP_META) {
+            member->members.index = log->applied;
+            member->members.term = log->applied_term;
+        }
+    }
+    return is_good;
+}
+
 bool recovery_member_refound(struct recovery_member *member, uint64_t sequence, bool is_now)
 {
     bool is_good = true;
@@ -383,12 +405,13 @@ bool recovery_member_refound(struct recovery_member *member, uint64_t sequence, 
             log->has_hole = false;
             continue;
         }
-        log->committed = group_log_last(log);
-        is_good = apply_committed(member, log) && is_good;
+        is_good = apply_all(member, log) && is_good;
         log->config = member->alone;
         log->hard.is_suspect = false;
+        log->was_cut = log->has_hole;
         log->has_hole = false;
-        log->lost_sequence = 0;
+        log->lost_sequence = log->lost_sequence < sequence ? 0 : log->lost_sequence;
+        log->is_just_refounded = true;
     }
     return is_good;
 }
@@ -409,12 +432,14 @@ bool recovery_member_record(struct recovery_member *member, const struct aof_rec
 {
     struct group_log *log = group_log_of(member, record->group);
     struct entry entry;
-    bool is_past =
-        member->refounded_sequence != 0 && record->sequence >= member->refounded_sequence;
-    if (log == NULL || (is_past && !recovery_member_refound(member, member->refounded_sequence,
-                                                            /* is_now= */ false))) {
+    if (log == NULL) {
         return false;
     }
+    if (member->refounded_sequence != 0 && record->sequence >= member->refounded_sequence) {
+        /* Only a salvage founds a cluster on entries that cannot be applied. */
+        (void)recovery_member_refound(member, member->refounded_sequence, /* is_now= */ false);
+    }
+    log->is_just_refounded = false;
     switch (record->type) {
     case AOF_ENTRY:
         return entry_decode(record->body, &entry) && entry_belongs(&entry, record->group) &&

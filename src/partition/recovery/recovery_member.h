@@ -87,6 +87,10 @@ struct group_log {
     bool has_hole;
     bool lacks_list;   /* the hole is a list of members that was taken, and never written */
     uint64_t hole_end; /* what stands behind it */
+    /* A new cluster has taken the log over, and no record of the group has followed. */
+    bool is_just_refounded;
+    /* The new cluster has given up the entries behind a hole. */
+    bool was_cut;
     /* The log owns this map of what it has applied. */
     struct log_map map;
     /* For the map it remembers the record of one entry at a time, until that is applied. */

@@ -201,6 +201,23 @@ static void keep_former_groups_work(struct recovery_member *member, const struct
     }
 }
 
+/* A new cluster takes partitions that the log does not lead to as they are, and has to log that for
+ * later starts.  If a crash comes before that record, the next start writes it. */
+static bool needs_new_base(const struct recovery_member *member, const struct group_log *log,
+                           const struct partitions *all, const struct recovery_verdict *verdict)
+{
+    bool is_resumed =
+        log->is_just_refounded && log->lost_sequence == 0 && member->members.count == 1;
+    if (!verdict->refounds && !is_resumed) {
+        return false;
+    }
+    if (all->has_missing) {
+        return verdict->salvage;
+    }
+    return all->newest->index > group_log_last(log) ||
+           (log->was_cut && group_width(group_log_number(member, log)) > 1);
+}
+
 static struct replica_log finish_group(struct recovery_member *member, struct group_log *log,
                                        const struct recovery_verdict *verdict)
 {
@@ -211,9 +228,9 @@ static struct replica_log finish_group(struct recovery_member *member, struct gr
         log->hard.is_suspect = true;
         log->hard.has_only_lost_power = false;
     }
-    /* Nobody else is left who has the entries between its partitions. */
-    bool is_base_new = verdict->refounds && all.newest->index > group_log_last(log);
-    if (is_base_new) {
+    bool is_base_new = needs_new_base(member, log, &all, verdict);
+    if (is_base_new && all.newest->index > group_log_last(log)) {
+        /* Nobody else is left who has the entries between its partitions. */
         group_log_stand_at(log, all.newest);
         log->config = member->alone;
     }

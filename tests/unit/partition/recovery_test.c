@@ -441,6 +441,48 @@ TEST(the_newest_file_is_missing)
     world_free(world);
 }
 
+/* No readable file says how many records are lost. */
+TEST(a_file_is_missing_and_the_newest_has_no_header)
+{
+    struct world *world = world_plain();
+    for (unsigned i = 0; i < 3; i++) {
+        write_committed(world, &world->groups[0], 5);
+        (i < 2 ? recover : life_end)(world);
+    }
+    disk_need(world->disk, "d/aof-000000000002.log")->exists = false;
+    memset(disk_need(world->disk, "d/aof-000000000003.log")->bytes.data, 0, AOF_SEGMENT_START);
+    for (unsigned life = 0; life < 2; life++) {
+        recover(world);
+        CHECK_EQ(world->result.suspects, PARTITIONS + 1);
+        CHECK_EQ(log_of(world, &world->groups[0])->boot.base.index, 5);
+    }
+    world_free(world);
+}
+
+/* The damage names no record.  Only the groups that are written behind it count as whole. */
+TEST(a_file_before_the_first_record_has_no_header)
+{
+    struct world *world = world_plain();
+    write_committed(world, &world->groups[0], 5);
+    life_end(world);
+    disk_put(world->disk, "d/aof-000000000001.log", slice_from("no header"));
+    struct aof_options options = { .dir = "d",
+                                   .segment_bytes = 64 << 10,
+                                   .sync = AOF_SYNC_ALWAYS,
+                                   .identity = IDENTITY,
+                                   .next_sequence = 1,
+                                   .next_segment = 2 };
+    CHECK_EQ(aof_open(&world->disk->io, &options, &world->aof), 0);
+    write_committed(world, &world->groups[1], 5);
+    recover(world);
+    CHECK(log_of(world, &world->groups[0])->boot.is_suspect);
+    check_group(world, &world->groups[1]);
+    world->meta.is_clustered = false;
+    recover(world);
+    CHECK(world->shard.groups[0].is_damaged && !world->shard.groups[1].is_damaged);
+    world_free(world);
+}
+
 TEST(all_of_the_log_is_missing)
 {
     struct world *world = world_plain();
@@ -693,8 +735,29 @@ TEST(a_new_cluster_needs_whole_data_or_salvage)
         }
         CHECK_EQ(recover_as(world, /* salvage= */ what != WHOLE, AOF_SYNC_ALWAYS), 0);
         CHECK_EQ(world->shard.groups[0].applied, what == LAST_ENTRY_DAMAGED ? 5 : group->last);
+        world->refounds = false;
+        world->meta.refounded_sequence = aof_stats(world->aof).next_sequence;
+        group->last = world->shard.groups[0].applied;
+        write_committed(world, group, 1);
+        recover(world);
+        CHECK_EQ(world->shard.groups[0].applied, group->last);
         world_free(world);
     }
+}
+
+TEST(a_new_cluster_does_not_excuse_the_loss_of_its_own_log)
+{
+    struct world *world = world_plain();
+    write_committed(world, &world->groups[0], 5);
+    recover(world);
+    world->meta.refounded_sequence = aof_stats(world->aof).next_sequence;
+    write_committed(world, &world->groups[0], 5);
+    life_end(world);
+    world->meta.aof_segment = 2;
+    disk_need(world->disk, "d/aof-000000000002.log")->exists = false;
+    recover(world);
+    CHECK(log_of(world, &world->groups[0])->boot.is_suspect);
+    world_free(world);
 }
 
 /* A power loss took the end of what the node wrote alone: what comes now is not committed. */

@@ -1,0 +1,198 @@
+/*
+ * refound_test.c — a member with damaged files founds a new cluster: force-new-cluster and salvage.
+ *
+ * The judge is two counters in different partitions of one group.  They begin with what the files
+ * have left, and from then on no increment may be lost.
+ */
+#include "bad_log.h"
+
+enum { WRITES = 20 };
+
+struct scene {
+    struct several nodes;
+    struct machine *survivor;
+    struct sim_node *shelf;
+    int64_t k, elsewhere;
+};
+
+/* What happens to the new cluster. */
+enum fate { RESTARTS, CRASHES_AT_ONCE, CRASHES_WHILE_SAVING, GROWS, FATES };
+
+static void count_up(struct scene *scene, uint32_t times)
+{
+    for (uint32_t i = 0; i < times && test_failures == 0; i++) {
+        scene->k++;
+        scene->elsewhere++;
+        CHECK_EQ(number_of(ASK(scene->survivor, "INCR", "k")), scene->k);
+        CHECK_EQ(number_of(ASK(scene->survivor, "INCR", "elsewhere")), scene->elsewhere);
+    }
+    wait_ms(&scene->nodes, 1100); /* The commit hint is written. */
+}
+
+static void save(const struct scene *scene)
+{
+    CHECK(begins(ASK(scene->survivor, "SAVE"), "+OK"));
+}
+
+static void refound(struct scene *scene, bool crashes)
+{
+    struct machine *machine = scene->survivor;
+    option(machine, "force-new-cluster", "yes");
+    option(machine, "recover", "salvage");
+    if (crashes) { /* The meta file tells of the new cluster, but the log does not. */
+        char error[512];
+        struct io *io = sim_node_boot(machine->node);
+        CHECK_EQ(
+            node_start(machine->minidb, &machine->config, io, machine->log, error, sizeof(error)),
+            0);
+        CHECK(machine->minidb->cluster.meta.has_refounded);
+        sim_node_crash(machine->node, /* power_loss= */ false);
+        node_deinit(machine->minidb);
+        io_free(io);
+    }
+    start(machine);
+    option(machine, "force-new-cluster", "no");
+    option(machine, "recover", "strict");
+}
+
+static void grow(struct scene *scene)
+{
+    /* The shelf has the fourth address. */
+    struct machine *joiner = member_start(scene->nodes.world, 5, (const char *const[]){ NULL });
+    wait_ms(&scene->nodes, 10000);
+    CHECK(holds(&scene->nodes, joiner, "k"));
+    CHECK_EQ(verify_stats(verify_on(joiner)).keys_wrong, 0);
+    machine_remove(joiner);
+}
+
+/* `damage` stops the survivor, and sets the counters to what is left. */
+static void play(void (*damage)(struct scene *))
+{
+    for (unsigned fate = 0; fate < FATES && test_failures == 0; fate++) {
+        struct scene scene = { .nodes = several_new(1, 3) };
+        struct machine *survivor = scene.survivor = scene.nodes.machines[0];
+        scene.shelf = sim_node_new(scene.nodes.world, "shelf");
+        count_up(&scene, WRITES);
+        damage(&scene);
+        while (scene.nodes.count > 1) {
+            machine_remove(scene.nodes.machines[--scene.nodes.count]);
+        }
+        refound(&scene, fate == CRASHES_AT_ONCE);
+        count_up(&scene, WRITES / 2);
+        if (fate == GROWS) {
+            grow(&scene);
+        } else if (fate == CRASHES_WHILE_SAVING) {
+            sim_disk_copy(scene.shelf, survivor->node, /* is_volume= */ true);
+            save(&scene);
+        }
+        stop(survivor);
+        if (fate == CRASHES_WHILE_SAVING) {
+            keep_only_snapshot(survivor, scene.shelf, scene.nodes.partition);
+        }
+        start(survivor);
+        count_up(&scene, 1);
+        CHECK(replica_is_leader(consensus_replica(survivor->minidb->shard.consensus, GROUP_META)));
+        save(&scene);
+        stop(survivor);
+        start(survivor);
+        count_up(&scene, 1);
+        if (test_failures > 0) {
+            printf("fate %u\n", fate);
+        }
+        several_free(&scene.nodes);
+    }
+}
+
+static void put_partition_ahead(struct scene *scene)
+{
+    sim_disk_copy(scene->shelf, scene->survivor->node, /* is_volume= */ true);
+    count_up(scene, WRITES);
+    save(scene);
+    stop(scene->survivor);
+    keep_only_snapshot(scene->survivor, scene->shelf, scene->nodes.partition);
+    scene->elsewhere -= WRITES;
+}
+
+TEST(a_partition_is_ahead_of_the_log)
+{
+    play(put_partition_ahead);
+}
+
+static void lose_log(struct scene *scene)
+{
+    save(scene);
+    stop(scene->survivor);
+    remove_all(scene->survivor, "aof-0");
+}
+
+TEST(only_snapshots_are_left)
+{
+    play(lose_log);
+}
+
+static void lose_partition(struct scene *scene)
+{
+    char prefix[SNAPSHOT_NAME_BYTES_MAX], value[1000] = "";
+    memset(value, 'x', sizeof(value) - 1);
+    for (uint32_t i = 1; i <= 300; i++) { /* The log with the counters is given up. */
+        CHECK(begins(ASK(scene->survivor, "SET", "{elsewhere}filler", value), "+OK"));
+        if (i % 100 == 0) {
+            save(scene);
+        }
+    }
+    wait_ms(&scene->nodes, 2000);
+    stop(scene->survivor);
+    (void)snprintf(prefix, sizeof(prefix), "snap-%05u-", scene->nodes.partition);
+    remove_all(scene->survivor, prefix);
+    scene->k = 0;
+}
+
+TEST(the_snapshots_of_a_partition_are_gone)
+{
+    play(lose_partition);
+}
+
+/* The new cluster uses the indexes of the entries behind the hole again. */
+static void lose_entry(struct scene *scene)
+{
+    CHECK(begins(ASK(scene->survivor, "SET", "lost", "1"), "+OK"));
+    uint64_t sequence = aof_recorded(scene->survivor->minidb->shard.aof);
+    count_up(scene, WRITES);
+    stop(scene->survivor);
+    harm_record(scene->survivor, sequence, AOF_RECORD_HEADER_BYTES);
+    scene->k = scene->elsewhere = WRITES;
+}
+
+TEST(the_log_has_a_hole)
+{
+    play(lose_entry);
+}
+
+/* Between two such entries stands one that names the old voters. */
+static void log_unfit_entries(struct scene *scene)
+{
+    struct machine *machine = scene->survivor;
+    const struct replica *replica = replica_on(&scene->nodes, machine);
+    char voters[RAFT_CONFIG_BYTES_MAX];
+    struct entry unfit = { .kind = ENTRY_EFFECT,
+                           .group = (uint16_t)scene->nodes.partition,
+                           .body = slice_from("\x7f") };
+    struct entry config = {
+        .kind = ENTRY_CONFIG,
+        .group = (uint16_t)replica->group,
+        .body = slice_make(voters, raft_config_encode(&replica->applied_config, voters)),
+    };
+    log_behind(machine, replica, 1, unfit);
+    log_behind(machine, replica, 2, config);
+    log_behind(machine, replica, 3, unfit);
+    unfit.group = GROUP_META;
+    log_behind(machine, consensus_replica(machine->minidb->shard.consensus, GROUP_META), 1, unfit);
+    stop(machine);
+}
+
+TEST(entries_cannot_be_applied)
+{
+    play(log_unfit_entries);
+}
+
+TEST_MAIN
