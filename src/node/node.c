@@ -685,7 +685,7 @@ static bool close_log(struct node *node)
 void node_deinit(struct node *node)
 {
     tier_stop(&node->tier);
-    if (node->is_serving) {
+    if (node->is_serving || data_dir_is_busy(node->cluster.data_dir)) {
         drain_files(node); /* first: who waits after it drops their events */
     }
     forks_deinit(&node->cluster.forks);

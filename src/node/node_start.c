@@ -434,6 +434,7 @@ int node_loaded(struct node *node, int status, struct recovery_result *result, c
     if (status == 0) {
         status = load_members(node, result, error, error_size);
     }
+    meta_file_start(&node->cluster);
     buffer_free(&result->users);
     node->cluster.verify = status == 0 ? verify_new(&node->shard, node->log) : NULL;
     node->cluster.snapshots = &node->snapshots;
@@ -457,7 +458,6 @@ int node_loaded(struct node *node, int status, struct recovery_result *result, c
     scrub_init(&node->scrub, &node->snapshots, node->cluster.verify, node->cluster.data_dir,
                config->data_dir);
     node_tell_files(node);
-    meta_file_start(&node->cluster);
     snapshots_members_written(&node->snapshots, node->cluster.meta_file.written.index);
     upgrade_start(&node->cluster);
     node_open_pipeline(node);
