@@ -128,7 +128,7 @@ static bool run(struct shard *shard, const struct replica *replica, const struct
     struct buffer cold = { 0 };
     uint64_t broken = seals_broken;
     effects_reset(effects, &shard->keyspace);
-    effects->is_trial = true;
+    effects->is_trial = !MUTANT(MUT_TRIAL_DROPS_WRITE);
     effects->guard = &trial.guard;
     effects->cold = shard->tier != NULL ? &cold : NULL;
     if (replica->width < shard->keyspace.count) {
@@ -144,7 +144,8 @@ static bool run(struct shard *shard, const struct replica *replica, const struct
                                                        .seed = prng_next(&shard->prng),
                                                        .effects = effects,
                                                        .stats = &shard->delta });
-    bool is_void = effects->is_outside || effects->is_abandoned || effects_are_any(effects);
+    bool is_void = effects->is_outside || effects->is_abandoned ||
+                   (effects_are_any(effects) && !MUTANT(MUT_TRIAL_DROPS_WRITE));
     bool is_good =
         !reply->is_error && seals_broken == broken && (!is_void || MUTANT(MUT_PCALL_SAVES_TRIAL));
     shard->delta = is_good ? shard->delta : counted;

@@ -123,6 +123,7 @@ TEST(a_pair_that_waits_at_its_leader_during_a_split_is_refused)
     forbid_relays(&nodes);
     CHECK(begins(ASK(nodes.outsider, "SET", "k", "token"), "+OK"));
     CHECK(begins(ASK(nodes.outsider, "RPUSH", "{k}q", "job"), ":1"));
+    put_off_comparing(&nodes); /* A comparison would end the halt. */
     replica->halt_index = replica->applied;
     send_text(nodes.outsider, "SET {k}n 1\r\n");
     wait_ms(&nodes, 5);
@@ -135,6 +136,7 @@ TEST(a_pair_that_waits_at_its_leader_during_a_split_is_refused)
         ASSERT(ms < 4000);
         wait_ms(&nodes, 1);
     }
+    CHECK_EQ(replica->halt_index, replica->applied);
     replica->halt_index = 0;
     const char *said = lines(nodes.outsider, 6);
     CHECK(begins(said, "+OK\r\n:2\r\n") && is_answered(said + 9, pair->read, pair->write));
