@@ -301,6 +301,32 @@ TEST(a_snapshot_is_contradicted_although_its_partition_is_not_written)
     end_with_one_history(&scene, NEW);
 }
 
+TEST(a_contradicted_replica_is_elected_before_its_node_looks)
+{
+    struct scene scene = snapshot_forked_new();
+    boot(scene.old);
+    const struct replica *replica = replica_on(&scene.nodes, scene.old);
+    for (uint32_t i = 0; i < 50000 && !replica->is_contradicted; i++) {
+        pass(scene.old, SECOND / 10000, /* until_answer= */ false);
+    }
+    cluster_on(scene.old)->tick_ms = UINT64_MAX;
+    struct machine *leader =
+        replica_is_leader(replica_on(&scene.nodes, scene.rolled)) ? scene.rolled : scene.behind;
+    struct raft_input transfer = {
+        .kind = RAFT_INPUT_TRANSFER,
+        .transfer.target = cluster_on(scene.old)->consensus->options.node,
+    };
+    consensus_step(cluster_on(leader)->consensus, replica_on(&scene.nodes, leader), transfer);
+    io_wake(leader->io);
+    run(&scene, 50);
+    CHECK(replica->is_contradicted && replica_is_leader(replica));
+    cluster_on(scene.old)->tick_ms = 0;
+    run(&scene, 3000);
+    count_up(scene.behind, "elsewhere", LOST);
+    count_up(scene.behind, "{k}new", NEW);
+    end_with_one_history(&scene, NEW);
+}
+
 TEST(the_old_leader_wins_the_meta_group_and_loses_the_data)
 {
     struct scene scene = three_new(6, "1");

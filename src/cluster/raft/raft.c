@@ -375,7 +375,7 @@ bool raft_disk_is_stalled(const struct raft *raft)
 
 void raft_distrust(struct raft *raft)
 {
-    ASSERT(raft->role != RAFT_LEADER);
+    ASSERT(raft->role != RAFT_LEADER || !raft_is_alone(raft));
     if (raft->role != RAFT_FOLLOWER) {
         raft_become_follower(raft, raft->term, 0);
     }

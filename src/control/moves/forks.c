@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mutant.h"
+#include "cluster/raft/quorum.h"
 #include "config/config.h"
 #include "control/cluster.h"
 #include "control/moves/removal.h"
@@ -145,6 +146,14 @@ static void give_up_members(struct cluster *cluster, const struct member *leader
 
 /* ── looking ─────────────────────────────────────────────────────────────────────────────────── */
 
+/* Nobody could take over from such a leader.  Any other one steps down if it is contradicted. */
+static bool leads_alone(const struct consensus *consensus, const struct replica *replica)
+{
+    uint64_t at = 0;
+    return replica_is_leader(replica) &&
+           raft_config_is_alone(raft_config(replica->raft, &at), consensus->options.node);
+}
+
 void forks_look(struct cluster *cluster)
 {
     struct consensus *consensus = cluster->consensus;
@@ -153,10 +162,11 @@ void forks_look(struct cluster *cluster)
     }
     for (uint32_t i = consensus->count; i-- > 0 && !cluster->begins_again;) { /* meta comes first */
         struct replica *replica = consensus->replicas[i];
-        if (LIKELY(!replica->is_contradicted) || replica_is_leader(replica)) {
+        if (LIKELY(!replica->is_contradicted) || leads_alone(consensus, replica)) {
             continue;
         }
-        const struct member *leader = members_find(&cluster->members, replica->leader);
+        const struct member *leader =
+            replica_is_leader(replica) ? NULL : members_find(&cluster->members, replica->leader);
         if (leader == NULL && replica->group == GROUP_META) {
             continue;
         }
