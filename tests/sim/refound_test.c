@@ -6,6 +6,8 @@
  */
 #include "bad_log.h"
 
+#include "storage/wal/aof_reader.h"
+
 enum { WRITES = 20 };
 
 struct scene {
@@ -13,10 +15,11 @@ struct scene {
     struct machine *survivor;
     struct sim_node *shelf;
     int64_t k, elsewhere;
+    uint64_t unfit_index; /* of the last entry that cannot be applied; 0: none */
 };
 
 /* What happens to the new cluster. */
-enum fate { RESTARTS, CRASHES_AT_ONCE, CRASHES_WHILE_SAVING, GROWS, FATES };
+enum fate { RESTARTS, CRASHES_AT_ONCE, CRASHES_WHILE_SAVING, GROWS, IS_REFOUNDED, FATES };
 
 static void count_up(struct scene *scene, uint32_t times)
 {
@@ -53,6 +56,8 @@ static void refound(struct scene *scene, bool crashes)
     start(machine);
     option(machine, "force-new-cluster", "no");
     option(machine, "recover", "strict");
+    /* A follower would get a mapped entry from the log on disk. */
+    CHECK(log_map_find(&replica_on(&scene->nodes, machine)->map, scene->unfit_index) == NULL);
 }
 
 static void grow(struct scene *scene)
@@ -81,6 +86,12 @@ static void play(void (*damage)(struct scene *))
         count_up(&scene, WRITES / 2);
         if (fate == GROWS) {
             grow(&scene);
+        } else if (fate == IS_REFOUNDED) {
+            stop(survivor);
+            start(survivor); /* Only a start without the option lets it work again. */
+            stop(survivor);
+            refound(&scene, /* crashes= */ false);
+            count_up(&scene, 1);
         } else if (fate == CRASHES_WHILE_SAVING) {
             sim_disk_copy(scene.shelf, survivor->node, /* is_volume= */ true);
             save(&scene);
@@ -116,6 +127,53 @@ static void put_partition_ahead(struct scene *scene)
 TEST(a_partition_is_ahead_of_the_log)
 {
     play(put_partition_ahead);
+}
+
+static void put_partition_ahead_of_tail(struct scene *scene)
+{
+    scene->elsewhere++;
+    CHECK_EQ(number_of(ASK(scene->survivor, "INCR", "elsewhere")), scene->elsewhere);
+    wait_ms(&scene->nodes, 5);
+    put_partition_ahead(scene);
+}
+
+TEST(a_partition_is_ahead_of_a_write_without_commit_hint)
+{
+    play(put_partition_ahead_of_tail);
+}
+
+static void empty_log(struct scene *scene)
+{
+    char path[PATH_BYTES];
+    save(scene);
+    stop(scene->survivor);
+    CHECK(path_of(scene->survivor, "aof-0", INT32_MAX, path));
+    sim_disk_write(scene->survivor->node, path, slice_from(""));
+}
+
+TEST(the_newest_file_of_the_log_is_empty)
+{
+    play(empty_log);
+}
+
+/* The log itself shows no damage. */
+static void put_log_back(struct scene *scene)
+{
+    char path[PATH_BYTES];
+    struct buffer log = { 0 };
+    CHECK(path_of(scene->survivor, "aof-0", INT32_MAX, path));
+    CHECK(sim_disk_read(scene->survivor->node, path, SIM_DISK_CACHE, &log));
+    count_up(scene, WRITES);
+    save(scene);
+    sim_node_crash(scene->survivor->node, /* power_loss= */ false);
+    stop(scene->survivor);
+    sim_disk_write(scene->survivor->node, path, buffer_slice(&log));
+    buffer_free(&log);
+}
+
+TEST(all_partitions_are_ahead_of_the_log)
+{
+    play(put_log_back);
 }
 
 static void lose_log(struct scene *scene)
@@ -185,6 +243,7 @@ static void log_unfit_entries(struct scene *scene)
     log_behind(machine, replica, 1, unfit);
     log_behind(machine, replica, 2, config);
     log_behind(machine, replica, 3, unfit);
+    scene->unfit_index = raft_last_index(replica->raft) + 3;
     unfit.group = GROUP_META;
     log_behind(machine, consensus_replica(machine->minidb->shard.consensus, GROUP_META), 1, unfit);
     stop(machine);
@@ -193,6 +252,73 @@ static void log_unfit_entries(struct scene *scene)
 TEST(entries_cannot_be_applied)
 {
     play(log_unfit_entries);
+}
+
+/* Returns a new entry with the log's last command, whose body is in `room`. */
+static struct entry last_command(const struct machine *machine, struct buffer *room)
+{
+    struct aof_reader *reader = NULL;
+    struct aof_record record;
+    struct entry entry, last = { 0 };
+    CHECK_EQ(aof_reader_open(machine->io, "/data", /* identity= */ 0, &reader), 0);
+    while (aof_reader_next(reader, &record) == AOF_READ_RECORD) {
+        if (record.type == AOF_ENTRY && entry_decode(record.body, &entry) &&
+            entry.kind == ENTRY_COMMAND) {
+            room->size = 0;
+            buffer_append_slice(room, entry.body);
+            last = entry;
+        }
+    }
+    aof_reader_close(reader);
+    last.flags = 0;
+    last.body = buffer_slice(room);
+    return last;
+}
+
+static size_t encode(const struct entry *entry, char *to)
+{
+    entry_header_write(entry, to);
+    memcpy(to + entry_header_size(entry), entry->body.data, entry->body.size);
+    return entry_header_size(entry) + entry->body.size;
+}
+
+/* In an ENTRY_COMMANDS and in an ENTRY_BATCH, an increment follows a part that fails. */
+static void log_unfit_parts(struct scene *scene)
+{
+    struct machine *machine = scene->survivor;
+    const struct replica *replica = replica_on(&scene->nodes, machine);
+    struct buffer room = { 0 };
+    struct entry good = last_command(machine, &room), unfit = good, whole;
+    unfit.group = (uint16_t)scene->nodes.partition;
+    unfit.body = slice_from("\x7f");
+    good.stamp++;
+    char bytes[512];
+    char *body = entry_join_begin(bytes, encode(&unfit, bytes), replica->group, &good);
+    memcpy(body, good.body.data, good.body.size);
+    entry_join_end(&good, body, good.body.size);
+    CHECK(entry_decode(slice_make(bytes, (size_t)(body - bytes) + good.body.size), &whole));
+    log_behind(machine, replica, 1, whole);
+
+    size_t size = 0;
+    for (uint32_t i = 0; i < 2; i++) {
+        struct entry part = i == 0 ? unfit : good;
+        part.index = raft_last_index(replica->raft) + 2;
+        part.stamp = 0;
+        size_t part_size = encode(&part, bytes + size + ENTRY_PART_HEAD_BYTES);
+        store_u32(bytes + size, (uint32_t)part_size);
+        size += ENTRY_PART_HEAD_BYTES + part_size;
+    }
+    whole.kind = ENTRY_BATCH;
+    whole.body = slice_make(bytes, size);
+    log_behind(machine, replica, 2, whole);
+    buffer_free(&room);
+    stop(machine);
+    scene->elsewhere += 2;
+}
+
+TEST(parts_of_entries_cannot_be_applied)
+{
+    play(log_unfit_parts);
 }
 
 TEST_MAIN

@@ -556,6 +556,20 @@ static void go_behind_snapshots(struct recovery *recovery)
     recovery->next_sequence = max_u64(recovery->next_sequence, newest + 1);
 }
 
+/* Snapshots from behind the log's end would pass for the new cluster's, and keep their voters.
+ * A gap costs the entries without a commit hint, so other damage gets none. */
+static void leave_gap_to_snapshots(struct recovery *recovery)
+{
+    if (recovery_member_has_base_from(&recovery->member, recovery->next_sequence)) {
+        recovery->result->damages++;
+        log_event(recovery->log, LOG_ERROR, "log_damaged",
+                  LOG_U64("first_sequence", recovery->next_sequence),
+                  LOG_STR("detail", "the log ends before the snapshots"));
+        go_behind_snapshots(recovery);
+        leave_gap(recovery);
+    }
+}
+
 /* A member without any log gets everything from a majority of others; the next start sees that its
  * log begins late.  Not one that has begun a new cluster: its snapshots may say that it votes
  * alone. */
@@ -578,7 +592,11 @@ static int find_end(struct recovery *recovery)
     recovery->next_sequence = end->next_sequence;
     recovery->next_segment = end->next_segment;
     if (!aof_end_is_missing(end, newest)) {
-        return judge_cut(recovery);
+        int status = judge_cut(recovery);
+        if (status == 0 && recovery->options->refounds) {
+            leave_gap_to_snapshots(recovery);
+        }
+        return status;
     }
     recovery->result->damages++;
     log_event(recovery->log, LOG_ERROR, "log_damaged", LOG_U64("newest_segment", newest),

@@ -54,6 +54,7 @@ bool recovery_member_init(struct recovery_member *member, struct shard *shard, s
         .shard = shard,
         .log = log,
         .self = members_number(meta->node_id),
+        .cluster_version = meta->cluster_version,
         .clustered_sequence = meta->clustered_sequence,
         .refounded_sequence = meta->refounded_sequence,
         .count = 2 * shard->keyspace.count,
@@ -388,6 +389,8 @@ static bool apply_all(struct recovery_member *member, struct group_log *log)
         if (number == GROUP_META) {
             member->members.index = log->applied;
             member->members.term = log->applied_term;
+        } else {
+            log->has_skipped = true;
         }
     }
     return is_good;
@@ -667,6 +670,11 @@ static bool take_begin(struct recovery_member *member, struct group_log *log,
     struct log_begin begin;
     if (!log_begin_read(record->body, &begin)) {
         return false;
+    }
+    if (begin.attempt == 0) { /* A new cluster began here.  The meta file names only the last. */
+        group_log_drop(log, begin.base.index + 1);
+        (void)apply_all(member, log);
+        log->has_skipped = false;
     }
     for (uint32_t p = group_first(record->group); group_owns(record->group, p); p++) {
         struct partition_base *base = &member->bases[p];

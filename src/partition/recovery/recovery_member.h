@@ -91,6 +91,8 @@ struct group_log {
     bool is_just_refounded;
     /* The new cluster has given up the entries behind a hole. */
     bool was_cut;
+    /* The new cluster has skipped an entry, and no new base stands behind that yet. */
+    bool has_skipped;
     /* The log owns this map of what it has applied. */
     struct log_map map;
     /* For the map it remembers the record of one entry at a time, until that is applied. */
@@ -115,6 +117,7 @@ struct recovery_member {
     struct buffer users;             /* those of the meta file, with the applied entries */
     uint64_t self;                   /* this node's number */
     struct raft_config first_config; /* of a group without entries */
+    uint8_t cluster_version;         /* of the meta file */
     uint64_t clustered_sequence;
     uint64_t refounded_sequence; /* 0: never, or that place has been passed */
     struct raft_config alone;    /* this node's log, and nobody else */
@@ -136,6 +139,8 @@ void recovery_member_base(struct recovery_member *member, const struct snapshot_
 void recovery_member_loaded(struct recovery_member *member);
 /* How many replicas recovery_member_finish makes. */
 uint32_t recovery_member_replicas(const struct recovery_member *member);
+/* Whether all snapshots of some replica were begun at this record or later. */
+bool recovery_member_has_base_from(const struct recovery_member *member, uint64_t sequence);
 /* A snapshot file, good or bad, says that the partition once stood here. */
 void recovery_member_claim(struct recovery_member *member, uint32_t group, uint64_t index);
 

@@ -5,6 +5,7 @@
 #include "partition/recovery/recovery_internal.h"
 
 #include "base/assert.h"
+#include "base/features.h"
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "cluster/raft/confchange.h"
@@ -173,6 +174,16 @@ static struct group_log *log_in_slot(const struct recovery_member *member, uint3
     return group_log_of(member, slot == groups ? GROUP_META : group_number(slot * width, width));
 }
 
+bool recovery_member_has_base_from(const struct recovery_member *member, uint64_t sequence)
+{
+    bool has_base = false;
+    for (uint32_t i = 0; i < recovery_member_replicas(member); i++) {
+        const struct group_log *log = log_in_slot(member, i);
+        has_base |= log->base_index > 0 && log->base_sequence >= sequence;
+    }
+    return has_base;
+}
+
 /* What a vacated replica had fetched of its next life is not enough, and goes with its files. */
 static void vacate_partitions(struct recovery_member *member, uint32_t number)
 {
@@ -215,6 +226,7 @@ static bool needs_new_base(const struct recovery_member *member, const struct gr
         return verdict->salvage;
     }
     return all->newest->index > group_log_last(log) ||
+           (log->has_skipped && feature_is_on(member->cluster_version, FEATURE_LAYOUTS)) ||
            (log->was_cut && group_width(group_log_number(member, log)) > 1);
 }
 
