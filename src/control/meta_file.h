@@ -37,7 +37,7 @@ struct meta_file {
     bool delays_lax_sync;
 };
 
-/* Notes whether the file has the list that the node starts with; the log may have had a later one. */
+/* Notes which list the file has at the start.  The log may have led to a later one. */
 void meta_file_start(struct cluster *cluster);
 /* Blocks until the disk has the node's present state.  It is for a node that cannot go on without
  * that, because it takes another identity or cluster version, and for a lone one.  < 0: -errno. */

@@ -713,7 +713,7 @@ static int writer_end(struct writer *writer)
     return writer->error;
 }
 
-/* After this, the worker cannot replace a copy any more: its rename has happened, or finds no file. */
+/* After this, the worker replaces no copy: its rename has happened, or finds no file. */
 static int background_cancel(struct data_dir *dir)
 {
     struct writer *writer = &dir->background;

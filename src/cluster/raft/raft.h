@@ -90,7 +90,7 @@ enum raft_input_kind {
     RAFT_INPUT_CONFCHANGE, /* leader: change the members to these */
     RAFT_INPUT_COMPACT,    /* a snapshot is durable; entries <= index may be forgotten */
     RAFT_INPUT_VACATE,     /* a leader said that this replica is no member: forget everything */
-    RAFT_INPUT_DISTRUST,   /* follower: the state machine is of another history than the log */
+    RAFT_INPUT_DISTRUST,   /* the state machine is of another history than the log */
     RAFT_INPUT_BUSY,       /* a node lives, but does not listen now; this one: did not */
     RAFT_INPUT_CAMPAIGN,   /* the group is new: stand in its first term, without waiting */
     RAFT_INPUT_FORCE,      /* the majority is lost for good: lead without votes (election.c) */
