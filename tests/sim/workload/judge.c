@@ -15,8 +15,8 @@
 #include <stdlib.h>
 
 enum {
-    TRIES_MAX = 200000,
-    SEEN_SLOTS = 1 << 18,
+    TRIES_MAX = 450000,
+    SEEN_SLOTS = 1 << 19,
     STEPS_BOUND = 1000 /* more than a request has steps */
 };
 
