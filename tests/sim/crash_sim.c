@@ -112,6 +112,8 @@ struct run {
     bool may_lose;       /* power loss under a relaxed policy happened */
     bool next_is_a_loss; /* a crash is planned, and it is a power loss */
     bool has_node;
+    /* The node refuses writes for its disk; and since the last crash, it has ceased to do so. */
+    bool is_refusing, has_resumed;
     struct moment moments[NOTED_MAX]; /* of the last life, one in ten milliseconds at most */
     uint32_t moments_count;
     const char *failure;
@@ -464,6 +466,14 @@ static void moment_note(struct run *run)
     };
 }
 
+static void refusal_note(struct run *run)
+{
+    const struct shard *shard = &run->node->shard;
+    bool is_refusing = aof_is_full(shard->aof) || tier_refuses_writes(shard->tier);
+    run->has_resumed |= run->is_refusing && !is_refusing;
+    run->is_refusing = is_refusing;
+}
+
 /* Runs the world until `until_ns`, or until the machine is down. */
 static void pump(struct run *run, uint64_t until_ns, bool with_load)
 {
@@ -472,6 +482,7 @@ static void pump(struct run *run, uint64_t until_ns, bool with_load)
         if (turn.node != NULL) {
             tiering_turn(&run->tiering, 0, run->node, (struct tiering_harm){ 0 });
             int status = node_run_once(run->node);
+            refusal_note(run);
             if (status <= 0 && sim_node_is_up(run->machine)) {
                 sim_node_crash(run->machine, false); /* the program ended: the disk failed */
                 run->next_is_a_loss = false;
@@ -554,15 +565,16 @@ static bool model_equal(const struct model *a, const struct model *b)
 }
 
 /* While the disk is full writes are refused, but for those that delete.  Of the last ones nobody
- * has heard: from the n-th on some may have been refused so. */
-static bool only_deletes_follow(const struct client *client, uint32_t n, const struct model *actual)
+ * has heard: those from the n-th up to `end` may have been refused so. */
+static bool refusals_explain(const struct client *client, uint32_t n, uint32_t end,
+                             const struct model *actual)
 {
     struct model model = { 0 };
     struct buffer reply = { 0 };
     bool found = false;
     model_copy(&model, &client->model);
     for (; n < client->sent && !found; n++) {
-        if (client->ops[n].kind == OP_DEL) {
+        if (n >= end || client->ops[n].kind == OP_DEL) {
             model_apply(&model, &client->ops[n], &reply);
             found = model_equal(&model, actual);
         }
@@ -580,11 +592,11 @@ static void check_client(struct run *run, struct client *client)
     read_actual(run, client, &actual);
     uint32_t least = run->may_lose ? 0 : client->answered;
     bool found = false;
-    for (uint32_t n = 0; n <= client->sent; n++) {
-        if (n >= least && (model_equal(&client->model, &actual) ||
-                           (n >= client->answered && only_deletes_follow(client, n, &actual)))) {
-            found = true;
-            break;
+    for (uint32_t n = 0; n <= client->sent && !found; n++) {
+        found = n >= least && model_equal(&client->model, &actual);
+        for (uint32_t end = run->has_resumed ? n + 1 : client->sent;
+             n >= client->answered && end <= client->sent && !found; end++) {
+            found = refusals_explain(client, n, end, &actual);
         }
         if (n < client->sent && client->ops[n].state != OP_REFUSED) {
             model_apply(&client->model, &client->ops[n], &reply);
@@ -656,6 +668,7 @@ static void crash_once(struct run *run)
 {
     bool power_loss = prng_chance(&run->prng, 1, 2);
     uint64_t load_ms = 20 + prng_below(&run->prng, 3000);
+    run->is_refusing = run->has_resumed = false;
     clients_connect(run);
     if (prng_chance(&run->prng, 2, 3)) {
         plan_crash(run, 1 + prng_below(&run->prng, 3000), power_loss);
