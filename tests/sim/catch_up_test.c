@@ -627,7 +627,8 @@ TEST(the_second_copy_outlasts_its_pin_on_any_disk)
     struct stage stage = stage_pinning(1024 * MIB);
     leave_free(&stage, 16 * MIB);
     leave_free(&stage, 1024 * MIB);
-    AWAIT(&stage, got(&stage).fetched > PARTITIONS + 1);
+    /* The second copy takes deltas, most of which are empty, so their count tells no progress. */
+    AWAIT(&stage, copies(&stage) == 1 && shown(&stage).is_not_gaining);
     write_values(&stage, PER_MIB);
     CHECK(group_on(stage.leader)->is_lag_on_disk);
     leave_free(&stage, 16 * MIB);

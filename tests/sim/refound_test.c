@@ -294,6 +294,7 @@ static void log_unfit_parts(struct scene *scene)
     good.stamp++;
     char bytes[512];
     char *body = entry_join_begin(bytes, encode(&unfit, bytes), replica->group, &good);
+    ASSERT(good.body.data != NULL);
     memcpy(body, good.body.data, good.body.size);
     entry_join_end(&good, body, good.body.size);
     CHECK(entry_decode(slice_make(bytes, (size_t)(body - bytes) + good.body.size), &whole));
