@@ -40,7 +40,8 @@ struct meta_file {
 /* Notes which list the file has at the start.  The log may have led to a later one. */
 void meta_file_start(struct cluster *cluster);
 /* Blocks until the disk has the node's present state.  It is for a node that cannot go on without
- * that, because it takes another identity or cluster version, and for a lone one.  < 0: -errno. */
+ * that, because it takes another identity or cluster version, for one that loads or saves its ACL
+ * file, and for a lone one.  < 0: -errno. */
 MUST_USE int meta_file_write(struct cluster *cluster);
 /* Has a worker write the node's present state, again and again if that fails. */
 void meta_file_write_soon(struct cluster *cluster);

@@ -31,7 +31,9 @@ void users_file_mark(struct node *node, struct slice text)
     meta->users_file_revision = revision;
     /* A node that is loading does not know its members yet, and writes the file when it does. */
     if (node->loading == NULL) {
-        meta_file_write_soon(cluster); /* A missing mark only keeps a file from being loaded. */
+        /* An operator may edit the file and restart the node as soon as the command is answered. */
+        int status = meta_file_write(cluster);
+        (void)status; /* It is logged, and a missing mark only keeps a file from being loaded. */
     }
 }
 
