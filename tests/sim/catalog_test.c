@@ -321,6 +321,25 @@ TEST(no_node_runs_old_code_once_another_has_run_the_new)
     }
 }
 
+/* No leader checks the code of a read at ANY, so only the lease keeps the old one from running. */
+TEST(a_read_at_any_runs_no_code_after_its_lease)
+{
+    struct several nodes = sharded_with_version_1();
+    char key[16], line[64];
+    key_led(nodes.outsider, key);
+    CHECK(begins(ASK(nodes.outsider, "CONSISTENCY", "ANY"), "+OK"));
+    CHECK(begins(ASK(nodes.outsider, "FCALL_RO", "r", "1", key), ":1"));
+    cut_off(&nodes, nodes.outsider);
+    send_version(nodes.second, 2);
+    CHECK(begins(answers(nodes.second, 4000), "$3"));
+    (void)snprintf(line, sizeof(line), "FCALL_RO r 1 %s\r\n", key);
+    send_text(nodes.outsider, line);
+    CHECK_EQ(strlen(answers(nodes.outsider, 200)), 0);
+    sim_net_heal(nodes.world);
+    CHECK(begins(answers(nodes.outsider, 5000), ":2"));
+    several_free(&nodes);
+}
+
 /* It gets its code, and is then held up on its way to a key's leader. */
 TEST(a_call_that_is_under_way_does_not_run_old_code_behind_new)
 {

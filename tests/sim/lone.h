@@ -37,9 +37,12 @@ static inline void start(struct machine *machine)
     char error[512] = "";
     machine->io = sim_node_boot(machine->node);
     machine->io = machine->config.chaos ? io_chaos_new(machine->io) : machine->io;
-    CHECK_EQ(node_start(machine->minidb, &machine->config, machine->io, machine->log, error,
-                        sizeof(error)),
-             0);
+    int status = node_start(machine->minidb, &machine->config, machine->io, machine->log, error,
+                            sizeof(error));
+    if (status != 0) {
+        (void)fprintf(stderr, "the node does not start: %s\n", error);
+    }
+    ASSERT(status == 0);
     io_wake(machine->io);
     machine->client = sim_client_connect(machine->world, machine->node, PORT, NULL);
     pass(machine, SECOND / 10, /* until_answer= */ false); /* it takes a moment */

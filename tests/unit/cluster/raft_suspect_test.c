@@ -110,6 +110,10 @@ TEST(a_committed_entry_that_the_leader_contradicts)
         CHECK(solo_sent(&solo, 2, RAFT_MESSAGE_APPEND_RESPONSE) == NULL);
         output = solo_append(&solo, 3, 2, 1, 2, NULL, 0); /* where we agree */
         CHECK(!output->is_contradicted);
+        /* A later leader's entries do not change what is to be set aside, though they fit. */
+        (void)solo_append(&solo, 4, 3, 2, 4, (uint64_t[]){ 4 }, 1);
+        solo_persist(&solo);
+        CHECK_EQ(raft_commit_index(solo.raft), 3);
         solo_end(&solo);
     }
 }

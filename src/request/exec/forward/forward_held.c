@@ -111,9 +111,9 @@ void held_wake(struct forward *forward)
 static bool shadow_is_in_place(const struct kept *read, struct later_writes later)
 {
     const struct held *held = read->held;
-    return held->shadow_resp.size > 0 &&
-           (later.real.arrival > held->shadow_arrival || MUTANT(MUT_SHADOW_AFTER_WRITE)) &&
-           held->shadow_not_before < later.real.not_before;
+    bool precedes_writes = later.real.arrival > held->shadow_arrival &&
+                           held->shadow_not_before < later.real.not_before;
+    return held->shadow_resp.size > 0 && (precedes_writes || MUTANT(MUT_SHADOW_AFTER_WRITE));
 }
 
 static void held_end(struct forward *forward, struct kept *read, struct later_writes later)
