@@ -425,6 +425,23 @@ static struct sim_client *listener_at(struct scene *scene, uint16_t port)
 }
 
 /* As go-redis: the writer closes at the event, and would send its unanswered write again. */
+static void write_until_switch(struct scene *scene, struct sim_client *writer,
+                               struct sim_client *events)
+{
+    int64_t answered = 0;
+    for (uint32_t i = 0; *hear(scene, events, 1) == '\0'; i++) {
+        CHECK(i < 60000);
+        if (*hear(scene, writer, 0) != '\0') {
+            answered++;
+            say(writer, "INCR k\r\n");
+        }
+    }
+    hang_up(scene, writer);
+    run_ms(scene, 3000);
+    say(scene->nodes.second->client, "INCRBY k 0\r\n");
+    CHECK_EQ(number_of(hear(scene, scene->nodes.second->client, 1000)), answered);
+}
+
 static void follow_master(enum handover how, uint16_t port, const char *subscription)
 {
     struct scene scene = scene_with(how == BY_DRAIN ? 4 : 3, "sentinel-port", "26379");
@@ -442,17 +459,7 @@ static void follow_master(enum handover how, uint16_t port, const char *subscrip
     } else if (how == BY_STOP) {
         begin_stop(master);
     }
-    int64_t answered = 0;
-    for (uint32_t i = 0; *hear(&scene, events, 1) == '\0'; i++) {
-        CHECK(i < 60000);
-        if (*hear(&scene, writer, 0) != '\0') {
-            answered++;
-            say(writer, "INCR k\r\n");
-        }
-    }
-    hang_up(&scene, writer);
-    run_ms(&scene, 3000);
-    CHECK_EQ(count_of(&scene, "INCRBY k 0\r\n"), answered);
+    write_until_switch(&scene, writer, events);
     scene_free(&scene);
 }
 
@@ -492,6 +499,48 @@ TEST(a_change_of_users_outlasts_a_handover)
 }
 
 /* After each FAILOVER another node is the master, so at least one is not where the ring puts it. */
+/* The master's vote for itself waits for its disk, for longer than an election timeout. */
+TEST(a_slow_disk_costs_the_master_no_election_at_a_split)
+{
+    for (uint32_t delay_ms = 20; delay_ms <= 100; delay_ms += 40) {
+        struct scene scene = scene_with(3, "chaos", "yes");
+        struct machine *master = scene.nodes.leader;
+        const struct consensus *consensus = master->minidb->shard.consensus;
+        char line[64];
+        (void)snprintf(line, sizeof(line), "FAULT DISK DELAY %u\r\n", delay_ms);
+        CHECK(begins(call(&scene, master->client, line), "+OK"));
+        say(master->client, "CONFIG SET CLUSTER groups 4\r\n");
+        for (uint32_t ms = 0; consensus->count == 2 || consensus->replicas[0]->leader == 0; ms++) {
+            CHECK(ms < 20000);
+            run_ms(&scene, 1);
+        }
+        CHECK(replica_is_leader(consensus->replicas[0]));
+        scene_free(&scene);
+    }
+}
+
+TEST(a_handover_in_the_middle_of_a_split_doubles_no_write)
+{
+    for (uint32_t late_ms = 0; late_ms <= 120; late_ms += 20) {
+        struct scene scene = scene_with(3, "chaos", "yes");
+        struct machine *master = scene.nodes.leader;
+        struct sim_client *events = listener_at(&scene, PORT);
+        struct sim_client *writer = client_at(&scene, master, "SET k 0\r\n");
+        struct sim_client *admin = client_at(&scene, master, "FAULT DISK DELAY 60 ON ALL\r\n");
+        const struct consensus *consensus = master->minidb->shard.consensus;
+        say(master->client, "CONFIG SET CLUSTER groups 4\r\n");
+        for (uint32_t ms = 0; !consensus->replicas[0]->is_frozen; ms++) {
+            CHECK(ms < 20000);
+            run_ms(&scene, 1);
+        }
+        say(writer, "INCR k\r\n");
+        run_ms(&scene, 1 + late_ms);
+        CHECK(begins(call(&scene, admin, "FAILOVER\r\n"), "+OK"));
+        write_until_switch(&scene, writer, events);
+        scene_free(&scene);
+    }
+}
+
 TEST(a_split_and_a_merge_leave_the_master_in_place)
 {
     struct scene scene = scene_with(3, NULL, NULL);

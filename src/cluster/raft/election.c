@@ -79,6 +79,11 @@ static bool may_lead_at_once(const struct raft *raft)
            (was_always_alone || raft->now_ms >= raft->promise_until_ms);
 }
 
+void raft_defer_campaign(struct raft *raft, uint32_t ms)
+{
+    raft->deferred_until_ms = raft->now_ms + ms;
+}
+
 void raft_election_tick(struct raft *raft, uint64_t term_floor)
 {
     if (raft->role == RAFT_LEADER) {
@@ -87,7 +92,9 @@ void raft_election_tick(struct raft *raft, uint64_t term_floor)
     }
     bool is_due = raft->now_ms >= raft->election_deadline_ms;
     bool is_candidate = raft->role != RAFT_FOLLOWER;
-    if (is_due || (!is_candidate && may_lead_at_once(raft))) {
+    if (is_due && !raft->has_heard_leader && raft->now_ms < raft->deferred_until_ms) {
+        raft_election_timer_draw(raft);
+    } else if (is_due || (!is_candidate && may_lead_at_once(raft))) {
         raft->term_floor = term_floor;
         campaign(raft, /* is_transfer= */ false);
     } else if (is_candidate && raft->now_ms >= raft->resend_deadline_ms) {

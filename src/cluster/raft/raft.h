@@ -289,6 +289,8 @@ bool raft_is_reading(const struct raft *raft);
 void raft_set_pace(struct raft *raft, uint32_t heartbeat_ms, uint32_t promise_ms);
 /* Answers may take so much longer: links are slow.  Only timeouts change. */
 void raft_set_slack(struct raft *raft, uint32_t slack_ms);
+/* Another voter is meant to win the first election, so this one begins none for so long. */
+void raft_defer_campaign(struct raft *raft, uint32_t ms);
 /* True when no other node can have become leader before now_ms. */
 bool raft_lease_holds(const struct raft *raft, uint64_t now_ms);
 /* A linearizable read that begins before this may be served at once, from what is committed then:

@@ -81,6 +81,8 @@ struct raft {
     uint64_t transfer_target;   /* leader; 0: none */
 
     uint32_t election_spread_ms; /* this replica's random part of the election timeout */
+    /* Until this time, a replica that has never heard a leader lets its timeouts pass. */
+    uint64_t deferred_until_ms;
     uint32_t promise_ms;         /* the shortest that a member keeps its promise for */
     uint32_t slack_ms;           /* answers may take so much longer */
 

@@ -21,6 +21,8 @@ enum {
     REPLIES_MS = 20,
     /* Clients have so long to act on the event.  Some connect to a Sentinel and ask it first. */
     CLOSING_MS = 500,
+    /* A handover that has been deferred for so long is forgotten. */
+    DEFERRED_MS_MAX = 5000,
     TELL_MS = 1000,
     HEARD_MS = 3 * TELL_MS,
 };
@@ -173,6 +175,23 @@ static void lingering_end(struct cluster *cluster)
     barring_lift(cluster->dispatch, BAR_STRAGGLERS);
 }
 
+static void deferred_step(struct cluster *cluster, uint64_t now_ms)
+{
+    struct switchover *switchover = &cluster->switchover;
+    const struct replica *replica = first_replica(cluster);
+    bool leads = replica_is_leader(replica);
+    if ((!leads && replica->leader != 0) || now_ms >= switchover->began_ms + DEFERRED_MS_MAX) {
+        switchover->state = SWITCHOVER_NONE;
+    } else if (leads && (!replica->is_frozen || MUTANT(MUT_SWITCH_WHILE_FROZEN))) {
+        switchover->state = SWITCHOVER_FINISHING;
+        switchover->began_ms = now_ms;
+        switchover->until_ms = now_ms + REPLIES_MS;
+        /* Nothing has held these clients yet. */
+        judge_closes(cluster->server, barring_may_switch, CONN_CLOSE_ORDINARY);
+        barring_set(cluster->dispatch, BAR_SWITCHING);
+    }
+}
+
 bool switchover_transfer(struct cluster *cluster, struct replica *replica, uint64_t target)
 {
     struct switchover *switchover = &cluster->switchover;
@@ -189,19 +208,18 @@ bool switchover_transfer(struct cluster *cluster, struct replica *replica, uint6
     if (switchover->state == SWITCHOVER_LINGERING) {
         lingering_end(cluster);
     }
-    switchover->state = SWITCHOVER_FINISHING;
+    switchover->state = SWITCHOVER_DEFERRED;
     switchover->target = target;
     switchover->began_ms = switchover->step_ms = cluster->consensus->now_ms;
-    switchover->until_ms = switchover->began_ms + REPLIES_MS;
-    /* Nothing has held these clients yet. */
-    judge_closes(cluster->server, barring_may_switch, CONN_CLOSE_ORDINARY);
-    barring_set(cluster->dispatch, BAR_SWITCHING);
+    deferred_step(cluster, switchover->began_ms);
     return true;
 }
 
 bool switchover_is_pending(const struct cluster *cluster, const struct replica *replica)
 {
-    return cluster->switchover.state == SWITCHOVER_FINISHING && replica == first_replica(cluster);
+    enum switchover_state state = cluster->switchover.state;
+    return (state == SWITCHOVER_DEFERRED || state == SWITCHOVER_FINISHING) &&
+           replica == first_replica(cluster);
 }
 
 static void finishing_step(struct cluster *cluster, uint64_t now_ms)
@@ -246,6 +264,9 @@ void switchover_step(struct cluster *cluster)
     bool is_overdue = now_ms >= switchover->began_ms + SWITCHOVER_MS_MAX;
     switch (switchover->state) {
     case SWITCHOVER_NONE:
+        break;
+    case SWITCHOVER_DEFERRED:
+        deferred_step(cluster, now_ms);
         break;
     case SWITCHOVER_FINISHING:
         finishing_step(cluster, now_ms);

@@ -16,6 +16,9 @@
  *
  * It ends when those have left, or at SWITCHOVER_LINGER_MS_MAX.  Times are Raft's.
  *
+ * A group that is frozen for a split or merge can finish no write.  So its handover is deferred
+ * until it has thawed, or this node leads the group that takes its place.
+ *
  * Read next: node/sentinel.h, which publishes the event.
  */
 #pragma once
@@ -32,6 +35,7 @@ enum { PEER_FRAME_LISTENERS = 185 };
 
 enum switchover_state {
     SWITCHOVER_NONE,
+    SWITCHOVER_DEFERRED,
     SWITCHOVER_FINISHING,
     SWITCHOVER_TRANSFERRING,
     SWITCHOVER_ANNOUNCED,
@@ -56,7 +60,7 @@ struct switchover {
 
 static inline bool switchover_holds_all(const struct switchover *switchover)
 {
-    return switchover->state != SWITCHOVER_NONE && switchover->state != SWITCHOVER_LINGERING;
+    return switchover->state >= SWITCHOVER_FINISHING && switchover->state <= SWITCHOVER_ANNOUNCED;
 }
 
 /* Hands over a group that this node leads: at once, or when its clients are ready for that.  False:

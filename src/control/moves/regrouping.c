@@ -37,6 +37,8 @@ enum {
     PAUSE_MAX_MS = 30000,
     COMPLAIN_FIRST_MS = 5000, /* of a node that it waits for */
     COMPLAIN_MS = 60000,
+    /* The master has so long to be elected again.  Its vote waits for the meta file and the log. */
+    HEAD_START_MS = 2000,
 };
 
 static void regrouping_move(struct regrouping *regrouping, enum regrouping_state state)
@@ -106,6 +108,8 @@ static void campaign(struct cluster *cluster, struct replica *replica, uint64_t 
     if (first == cluster->consensus->options.node && !replica->is_vacant) {
         consensus_step(cluster->consensus, replica,
                        (struct raft_input){ .kind = RAFT_INPUT_CAMPAIGN });
+    } else if (preferred != 0 && first == preferred && !MUTANT(MUT_MASTER_WITHOUT_HEAD_START)) {
+        raft_defer_campaign(replica->raft, HEAD_START_MS + cluster->consensus->timing.slack_ms);
     }
 }
 
@@ -206,7 +210,10 @@ static bool may_end(struct cluster *cluster, const struct replica *replica)
     const struct layout_attempt *attempt = &cluster->members.attempt;
     uint64_t at = 0;
     const struct raft_config *config = raft_config(replica->raft, &at);
-    if (!replica_is_leader(replica) || replica->has_transfer ||
+    /* The writes that a handover is finishing must not meet a frozen group. */
+    bool is_handed_over =
+        replica->has_transfer || (replica->slot == 0 && switchover_holds_all(&cluster->switchover));
+    if (!replica_is_leader(replica) || is_handed_over ||
         replica->end.attempt >= attempt->number || at > replica->applied ||
         replica->term + LAYOUT_GAP / 2 > attempt->term ||
         !is_as_placed(cluster, replica->group, config)) {
