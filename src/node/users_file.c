@@ -32,8 +32,9 @@ void users_file_mark(struct node *node, struct slice text)
     /* A node that is loading does not know its members yet, and writes the file when it does. */
     if (node->loading == NULL) {
         /* An operator may edit the file and restart the node as soon as the command is answered. */
-        int status = meta_file_write(cluster);
-        (void)status; /* It is logged, and a missing mark only keeps a file from being loaded. */
+        if (meta_file_write(cluster) < 0) {
+            meta_file_write_soon(cluster);
+        }
     }
 }
 
