@@ -430,7 +430,7 @@ static void write_until_switch(struct scene *scene, struct sim_client *writer,
 {
     int64_t answered = 0;
     for (uint32_t i = 0; *hear(scene, events, 1) == '\0'; i++) {
-        CHECK(i < 60000);
+        ASSERT(i < 60000);
         if (*hear(scene, writer, 0) != '\0') {
             answered++;
             say(writer, "INCR k\r\n");
@@ -511,7 +511,7 @@ TEST(a_slow_disk_costs_the_master_no_election_at_a_split)
         CHECK(begins(call(&scene, master->client, line), "+OK"));
         say(master->client, "CONFIG SET CLUSTER groups 4\r\n");
         for (uint32_t ms = 0; consensus->count == 2 || consensus->replicas[0]->leader == 0; ms++) {
-            CHECK(ms < 20000);
+            ASSERT(ms < 20000);
             run_ms(&scene, 1);
         }
         CHECK(replica_is_leader(consensus->replicas[0]));
@@ -519,25 +519,38 @@ TEST(a_slow_disk_costs_the_master_no_election_at_a_split)
     }
 }
 
-TEST(a_handover_in_the_middle_of_a_split_doubles_no_write)
+static void hand_over_in_split(enum handover how, uint32_t late_ms)
 {
-    for (uint32_t late_ms = 0; late_ms <= 120; late_ms += 20) {
-        struct scene scene = scene_with(3, "chaos", "yes");
-        struct machine *master = scene.nodes.leader;
-        struct sim_client *events = listener_at(&scene, PORT);
-        struct sim_client *writer = client_at(&scene, master, "SET k 0\r\n");
-        struct sim_client *admin = client_at(&scene, master, "FAULT DISK DELAY 60 ON ALL\r\n");
-        const struct consensus *consensus = master->minidb->shard.consensus;
-        say(master->client, "CONFIG SET CLUSTER groups 4\r\n");
-        for (uint32_t ms = 0; !consensus->replicas[0]->is_frozen; ms++) {
-            CHECK(ms < 20000);
-            run_ms(&scene, 1);
-        }
+    struct scene scene = scene_with(3, "chaos", "yes");
+    struct machine *master = scene.nodes.leader;
+    struct sim_client *events = client_at(&scene, master, "SUBSCRIBE +switch-master\r\n");
+    struct sim_client *writer = client_at(&scene, master, "SET k 0\r\n");
+    struct sim_client *admin = client_at(&scene, master, "FAULT DISK DELAY 60 ON ALL\r\n");
+    const struct consensus *consensus = master->minidb->shard.consensus;
+    say(master->client, "CONFIG SET CLUSTER groups 4\r\n");
+    for (uint32_t ms = 0; !consensus->replicas[0]->is_frozen; ms++) {
+        ASSERT(ms < 20000);
+        run_ms(&scene, 1);
+    }
+    if (how == BY_STOP) {
+        run_ms(&scene, late_ms);
+        begin_stop(master);
+        /* Its own subscriber hears of the successor only if the node stays for the handover. */
+        CHECK(strstr(hear(&scene, events, 8000), "+switch-master") != NULL);
+    } else {
         say(writer, "INCR k\r\n");
         run_ms(&scene, 1 + late_ms);
         CHECK(begins(call(&scene, admin, "FAILOVER\r\n"), "+OK"));
         write_until_switch(&scene, writer, events);
-        scene_free(&scene);
+    }
+    scene_free(&scene);
+}
+
+TEST(a_handover_in_the_middle_of_a_split_follows_the_split)
+{
+    for (uint32_t late_ms = 0; late_ms <= 120 && test_failures == 0; late_ms += 30) {
+        hand_over_in_split(BY_FAILOVER, late_ms);
+        hand_over_in_split(BY_STOP, late_ms);
     }
 }
 
@@ -560,7 +573,7 @@ TEST(a_split_and_a_merge_leave_the_master_in_place)
             for (uint32_t ms = 0;
                  consensus->count - 1 != (merges ? 1U : 4U) || consensus->replicas[0]->leader == 0;
                  ms++) {
-                CHECK(ms < 20000);
+                ASSERT(ms < 20000);
                 run_ms(&scene, 1);
             }
             CHECK_EQ(strlen(hear(&scene, events, 5)), 0);

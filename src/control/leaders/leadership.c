@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/endian.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "control/cluster.h"
 #include "control/health/liveness.h"
 #include "control/health/reports.h"
@@ -395,8 +396,14 @@ static bool handed_over(struct cluster *cluster, struct replica *replica)
 bool leadership_may_stop(struct cluster *cluster)
 {
     struct leadership *leadership = cluster->leadership;
+    if (cluster->switchover.state == SWITCHOVER_DEFERRED && !MUTANT(MUT_STOP_SKIPS_DEFERRED)) {
+        leadership->stop_began_ms = 0; /* The wait begins anew, with the groups that follow. */
+        return false;
+    }
+    /* This node's own subscribers have yet to hear who the new master is. */
+    bool awaits_master = cluster->switchover.state == SWITCHOVER_TRANSFERRING;
     if (cluster->consensus->leaders_count == 0) {
-        return true;
+        return !awaits_master;
     }
     uint64_t now_ms = cluster->consensus->now_ms;
     if (leadership->stop_began_ms == 0) {

@@ -148,7 +148,6 @@ static void judge_held(const struct cluster *cluster)
 
 static void end(struct cluster *cluster)
 {
-    /* A handover that has held clients always tries its transfer. */
     ASSERT(cluster->switchover.state == SWITCHOVER_TRANSFERRING ||
            cluster->switchover.state == SWITCHOVER_ANNOUNCED);
     /* Other nodes may have announced a new master of which this one has not heard yet. */
@@ -175,6 +174,13 @@ static void lingering_end(struct cluster *cluster)
     barring_lift(cluster->dispatch, BAR_STRAGGLERS);
 }
 
+static bool is_regrouping(const struct cluster *cluster)
+{
+    return (first_replica(cluster)->is_frozen ||
+            cluster->members.attempt.number > cluster->consensus->attempts_over) &&
+           !MUTANT(MUT_SWITCH_WHILE_FROZEN);
+}
+
 static void deferred_step(struct cluster *cluster, uint64_t now_ms)
 {
     struct switchover *switchover = &cluster->switchover;
@@ -182,7 +188,7 @@ static void deferred_step(struct cluster *cluster, uint64_t now_ms)
     bool leads = replica_is_leader(replica);
     if ((!leads && replica->leader != 0) || now_ms >= switchover->began_ms + DEFERRED_MS_MAX) {
         switchover->state = SWITCHOVER_NONE;
-    } else if (leads && (!replica->is_frozen || MUTANT(MUT_SWITCH_WHILE_FROZEN))) {
+    } else if (leads && !is_regrouping(cluster)) {
         switchover->state = SWITCHOVER_FINISHING;
         switchover->began_ms = now_ms;
         switchover->until_ms = now_ms + REPLIES_MS;
@@ -226,6 +232,11 @@ static void finishing_step(struct cluster *cluster, uint64_t now_ms)
 {
     struct switchover *switchover = &cluster->switchover;
     judge_held(cluster);
+    if (is_regrouping(cluster)) {
+        switchover->state = SWITCHOVER_DEFERRED;
+        barring_lift(cluster->dispatch, BAR_SWITCHING);
+        return;
+    }
     if (has_unfinished(cluster->server) && !MUTANT(MUT_SWITCH_UNFINISHED)) {
         switchover->until_ms = now_ms + REPLIES_MS;
     }

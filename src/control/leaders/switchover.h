@@ -16,8 +16,8 @@
  *
  * It ends when those have left, or at SWITCHOVER_LINGER_MS_MAX.  Times are Raft's.
  *
- * A group that is frozen for a split or merge can finish no write.  So its handover is deferred
- * until it has thawed, or this node leads the group that takes its place.
+ * Groups that are frozen for a split or merge can finish no write.  So a handover is deferred
+ * until that attempt is over, and this node leads again.
  *
  * Read next: node/sentinel.h, which publishes the event.
  */

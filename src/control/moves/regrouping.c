@@ -210,10 +210,7 @@ static bool may_end(struct cluster *cluster, const struct replica *replica)
     const struct layout_attempt *attempt = &cluster->members.attempt;
     uint64_t at = 0;
     const struct raft_config *config = raft_config(replica->raft, &at);
-    /* The writes that a handover is finishing must not meet a frozen group. */
-    bool is_handed_over =
-        replica->has_transfer || (replica->slot == 0 && switchover_holds_all(&cluster->switchover));
-    if (!replica_is_leader(replica) || is_handed_over ||
+    if (!replica_is_leader(replica) || replica->has_transfer ||
         replica->end.attempt >= attempt->number || at > replica->applied ||
         replica->term + LAYOUT_GAP / 2 > attempt->term ||
         !is_as_placed(cluster, replica->group, config)) {
