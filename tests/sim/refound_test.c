@@ -322,4 +322,66 @@ TEST(parts_of_entries_cannot_be_applied)
     play(log_unfit_parts);
 }
 
+/* ── damage after the new cluster has begun ──────────────────────────────────────────────────── */
+
+static struct scene refounded_after(void (*damage)(struct scene *))
+{
+    struct scene scene = { .nodes = several_new(1, 3) };
+    scene.survivor = scene.nodes.machines[0];
+    scene.shelf = sim_node_new(scene.nodes.world, "shelf");
+    count_up(&scene, WRITES);
+    damage(&scene);
+    while (scene.nodes.count > 1) {
+        machine_remove(scene.nodes.machines[--scene.nodes.count]);
+    }
+    refound(&scene, /* crashes= */ false);
+    return scene;
+}
+
+static void leave_whole(struct scene *scene)
+{
+    stop(scene->survivor);
+}
+
+TEST(writes_after_the_salvage_of_a_sole_voter_outlast_a_restart)
+{
+    void (*const damages[])(struct scene *) = { lose_partition, lose_entry,   lose_log,
+                                                empty_log,      put_log_back, put_partition_ahead };
+    for (size_t i = 0; i < ARRAY_COUNT(damages); i++) {
+        struct scene scene = refounded_after(leave_whole);
+        wait_ms(&scene.nodes, 1100);
+        damages[i](&scene);
+        for (uint32_t starts = 0; starts < 3; starts++) {
+            option(scene.survivor, "recover", starts == 0 ? "salvage" : "strict");
+            start(scene.survivor);
+            count_up(&scene, 2);
+            stop(scene.survivor);
+        }
+        start(scene.survivor);
+        several_free(&scene.nodes);
+    }
+}
+
+/* What is left of its log says that it votes alone. */
+TEST(a_founder_that_has_lost_the_new_log_does_not_elect_itself)
+{
+    struct scene scene = refounded_after(put_log_back);
+    struct machine *joiners[2];
+    char path[PATH_BYTES];
+    for (uint32_t i = 0; i < 2; i++) {
+        joiners[i] = member_start(scene.nodes.world, 5 + i, (const char *const[]){ NULL });
+    }
+    wait_ms(&scene.nodes, 10000);
+    count_up(&scene, 1);
+    machine_remove(joiners[0]);
+    machine_remove(joiners[1]);
+    stop(scene.survivor);
+    CHECK(path_of(scene.survivor, "aof-0", INT32_MAX, path));
+    CHECK(sim_disk_remove(scene.survivor->node, path));
+    start(scene.survivor);
+    wait_ms(&scene.nodes, 5000);
+    CHECK(!replica_is_leader(replica_on(&scene.nodes, scene.survivor)));
+    several_free(&scene.nodes);
+}
+
 TEST_MAIN

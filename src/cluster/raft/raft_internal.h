@@ -83,8 +83,8 @@ struct raft {
     uint32_t election_spread_ms; /* this replica's random part of the election timeout */
     /* Until this time, a replica that has never heard a leader lets its timeouts pass. */
     uint64_t deferred_until_ms;
-    uint32_t promise_ms;         /* the shortest that a member keeps its promise for */
-    uint32_t slack_ms;           /* answers may take so much longer */
+    uint32_t promise_ms; /* the shortest that a member keeps its promise for */
+    uint32_t slack_ms;   /* answers may take so much longer */
 
     struct raft_reads reads; /* but for its rounds */
 

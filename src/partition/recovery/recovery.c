@@ -9,6 +9,7 @@
 #include "partition/recovery/recovery_internal.h"
 
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "base/order.h"
 #include "io/io.h"
 #include "io/log.h"
@@ -511,6 +512,11 @@ static int replay_log(struct recovery *recovery)
  * left out for it, so that the next start sees a gap. */
 static void leave_gap(struct recovery *recovery)
 {
+    /* A loss before the beginning of a new cluster would be forgiven, and this one may not be. */
+    if (!MUTANT(MUT_LOSS_BEFORE_REFOUNDING)) {
+        recovery->next_sequence =
+            max_u64(recovery->next_sequence, recovery->options->meta->refounded_sequence);
+    }
     uint64_t lost = recovery->next_sequence++;
     recovery->unexplained += 1;
     recovery->last_damage = lost;

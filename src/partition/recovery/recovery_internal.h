@@ -71,6 +71,9 @@ void group_log_drop(struct group_log *log, uint64_t from_index);
 /* The snapshot becomes its base; nothing may be kept. */
 void group_log_stand_at(struct group_log *log, const struct partition_base *base);
 
+/* Applies all that is kept.  Returns false if it has skipped an entry that cannot be applied. */
+bool group_log_apply_all(struct recovery_member *member, struct group_log *log);
+
 /* A snapshot proves that its entry is committed: applies the log up to there, if it has that entry.
  * False: one makes no sense. */
 MUST_USE bool group_log_commit_to(struct recovery_member *member, struct group_log *log,

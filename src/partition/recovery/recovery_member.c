@@ -373,8 +373,7 @@ bool group_log_commit_to(struct recovery_member *member, struct group_log *log,
 
 /* ── another cluster's end ───────────────────────────────────────────────────────────────────── */
 
-/* Applies all that is kept.  Returns false if it has skipped an entry that cannot be applied. */
-static bool apply_all(struct recovery_member *member, struct group_log *log)
+bool group_log_apply_all(struct recovery_member *member, struct group_log *log)
 {
     uint32_t number = group_log_number(member, log);
     bool is_good = true;
@@ -408,7 +407,7 @@ bool recovery_member_refound(struct recovery_member *member, uint64_t sequence, 
             log->has_hole = false;
             continue;
         }
-        is_good = apply_all(member, log) && is_good;
+        is_good = group_log_apply_all(member, log) && is_good;
         log->config = member->alone;
         log->hard.is_suspect = false;
         log->was_cut = log->has_hole;
@@ -673,7 +672,7 @@ static bool take_begin(struct recovery_member *member, struct group_log *log,
     }
     if (begin.attempt == 0) { /* A new cluster began here.  The meta file names only the last. */
         group_log_drop(log, begin.base.index + 1);
-        (void)apply_all(member, log);
+        (void)group_log_apply_all(member, log);
         log->has_skipped = false;
     }
     for (uint32_t p = group_first(record->group); group_owns(record->group, p); p++) {

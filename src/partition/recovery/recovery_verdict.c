@@ -230,6 +230,15 @@ static bool needs_new_base(const struct recovery_member *member, const struct gr
            (log->was_cut && group_width(group_log_number(member, log)) > 1);
 }
 
+/* A salvage does the same for a sole voter, since nobody will send it those partitions. */
+static bool salvages_alone(const struct recovery_member *member, const struct group_log *log,
+                           const struct partitions *all, const struct recovery_verdict *verdict)
+{
+    uint64_t last = group_log_last(log);
+    return verdict->salvage && last > 0 && votes_alone(member, log, verdict) &&
+           (all->has_missing || all->newest->index > last) && !MUTANT(MUT_SALVAGE_UNLOGGED);
+}
+
 static struct replica_log finish_group(struct recovery_member *member, struct group_log *log,
                                        const struct recovery_verdict *verdict)
 {
@@ -241,6 +250,10 @@ static struct replica_log finish_group(struct recovery_member *member, struct gr
         log->hard.has_only_lost_power = false;
     }
     bool is_base_new = needs_new_base(member, log, &all, verdict);
+    if (salvages_alone(member, log, &all, verdict)) {
+        (void)group_log_apply_all(member, log); /* Its own disk is the majority. */
+        is_base_new = true;
+    }
     if (is_base_new && all.newest->index > group_log_last(log)) {
         /* Nobody else is left who has the entries between its partitions. */
         group_log_stand_at(log, all.newest);
