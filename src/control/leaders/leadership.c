@@ -33,6 +33,8 @@ enum {
 
 struct leadership {
     uint64_t stop_began_ms;
+    /* A split or merge has deferred the stop's handover, which therefore gets more time. */
+    bool has_stop_met_split;
     /* The latest transfer began at this time. */
     uint64_t handed_ms;
     /* Unless it is 0, the group that FAILOVER has kept back (is_last) is handed over then. */
@@ -396,14 +398,12 @@ static bool handed_over(struct cluster *cluster, struct replica *replica)
 bool leadership_may_stop(struct cluster *cluster)
 {
     struct leadership *leadership = cluster->leadership;
-    if (cluster->switchover.state == SWITCHOVER_DEFERRED && !MUTANT(MUT_STOP_SKIPS_DEFERRED)) {
-        leadership->stop_began_ms = 0; /* The wait begins anew, with the groups that follow. */
-        return false;
-    }
+    enum switchover_state state = cluster->switchover.state;
+    bool is_deferred = state == SWITCHOVER_DEFERRED && !MUTANT(MUT_STOP_SKIPS_DEFERRED);
     /* This node's own subscribers have yet to hear who the new master is. */
-    bool awaits_master = cluster->switchover.state == SWITCHOVER_TRANSFERRING;
-    if (cluster->consensus->leaders_count == 0) {
-        return !awaits_master;
+    bool awaits_master = is_deferred || state == SWITCHOVER_TRANSFERRING;
+    if (cluster->consensus->leaders_count == 0 && !awaits_master) {
+        return true;
     }
     uint64_t now_ms = cluster->consensus->now_ms;
     if (leadership->stop_began_ms == 0) {
@@ -414,7 +414,9 @@ bool leadership_may_stop(struct cluster *cluster)
     for (uint32_t i = 0; i < cluster->consensus->count; i++) {
         left += handed_over(cluster, cluster->consensus->replicas[i]) ? 0 : 1;
     }
-    return left == 0 || now_ms >= leadership->stop_began_ms + STOP_WAIT_MS;
+    leadership->has_stop_met_split |= is_deferred;
+    uint64_t most_ms = leadership->has_stop_met_split ? 2 * STOP_WAIT_MS : STOP_WAIT_MS;
+    return (left == 0 && !awaits_master) || now_ms >= leadership->stop_began_ms + most_ms;
 }
 
 /* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
