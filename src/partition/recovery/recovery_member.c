@@ -691,6 +691,10 @@ static bool take_begin(struct recovery_member *member, struct group_log *log,
                                    .term = begin.base.term,
                                    .sequence = record->sequence,
                                    .config = begin.base.config };
+    if (begin.attempt == 0) { /* It is the same group, and a split may still need its END. */
+        const struct partition_base *same = oldest_base(member, record->group, base.index);
+        base.place.end = same != NULL && same->index == base.index ? same->place.end : log->end;
+    }
     group_log_drop(log, 0);
     mem_free((char *)(uintptr_t)log->conflict.data);
     log->conflict = (struct slice){ 0 };

@@ -235,8 +235,13 @@ static bool salvages_alone(const struct recovery_member *member, const struct gr
                            const struct partitions *all, const struct recovery_verdict *verdict)
 {
     uint64_t last = group_log_last(log);
+    const struct raft_config *later = &all->newest->config;
+    bool is_ahead = all->newest->index > last;
+    if (is_ahead && later->members_count > 0 && !raft_config_is_alone(later, verdict->self)) {
+        return false; /* Others have come to vote in the part of the log that is lost. */
+    }
     return verdict->salvage && last > 0 && votes_alone(member, log, verdict) &&
-           (all->has_missing || all->newest->index > last) && !MUTANT(MUT_SALVAGE_UNLOGGED);
+           (all->has_missing || is_ahead) && !MUTANT(MUT_SALVAGE_UNLOGGED);
 }
 
 static struct replica_log finish_group(struct recovery_member *member, struct group_log *log,
