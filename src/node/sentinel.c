@@ -4,6 +4,7 @@
 #include "node/sentinel.h"
 
 #include "base/features.h"
+#include "base/mutant.h"
 #include "network/peer/peers.h"
 #include "network/server/receipt.h"
 #include "node/node.h"
@@ -126,7 +127,9 @@ void sentinel_step(struct node *node)
     uint64_t leader = consensus_replica(node->cluster.consensus, 0)->leader;
     if (UNLIKELY(leader != node->sentinel.leader)) {
         node->sentinel.leader = leader;
-        if (leader != node->cluster.consensus->options.node) {
+        /* An election alone moves no client, and each split has one. */
+        if ((leader != 0 || MUTANT(MUT_ELECTION_DOUBTS_JOBS)) &&
+            leader != node->cluster.consensus->options.node) {
             doubt_workers(node);
         }
         sentinel_tick(node);

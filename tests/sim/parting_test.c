@@ -295,6 +295,30 @@ TEST(a_job_that_is_unread_when_its_worker_follows_the_master_goes_back)
     }
 }
 
+TEST(a_split_keeps_no_job_in_doubt_for_a_later_failure_to_return)
+{
+    struct scene scene = scene_with(3, "replica-port", "6380");
+    struct machine *asked = scene.nodes.leader;
+    /* Balancing leaves the new master alone for a minute. */
+    CHECK(begins(call(&scene, asked->client, "FAILOVER\r\n"), "+OK"));
+    run_ms(&scene, 2000);
+    bool is_first = replica_is_leader(replica_on(&scene.nodes, scene.nodes.first));
+    struct machine *master = is_first ? scene.nodes.first : scene.nodes.second;
+    struct sim_client *worker = client_by(&scene, master, REPLICA_PORT,
+                                          "CLIENT SETINFO LIB-NAME node-redis\r\nBRPOP q 0\r\n");
+    (void)client_at(&scene, asked, "CONFIG SET CLUSTER groups 4\r\n");
+    run_ms(&scene, 3000);
+    CHECK_EQ(master->minidb->shard.consensus->count - 1, 4);
+    CHECK_EQ(number_of(call(&scene, asked->client, "RPUSH q job\r\n")), 1);
+    CHECK(strstr(hear(&scene, worker, 50), "job") != NULL);
+    say(worker, "BRPOP q 0\r\n");
+    run_ms(&scene, 1000);
+    cut_off(&scene.nodes, master);
+    run_ms(&scene, BACK_MS);
+    CHECK_EQ(number_of(call(&scene, asked->client, "LLEN q\r\n")), 0);
+    scene_free(&scene);
+}
+
 TEST(close_on_timeout_closes_in_the_place_of_the_error)
 {
     static const struct {
