@@ -41,6 +41,8 @@ def pause(run, node):
 def cut(run, node):
     with run.step(node), run.system.isolated(node):
         run.await_others(CUT_S)
+        # By now the node knows that it is alone, and its Sentinel port has said so.
+        run.await_others()
 
 
 def short_cut(run, node):

@@ -143,6 +143,9 @@ class ThreeNodes(harness.TestCase):
                            lambda: master_port(alive[0]) is None)
         self.assertIn("o_down", fields(alive[0].command("SENTINEL", "MASTER", "jobs"))["flags"])
         self.assertRegex(alive[0].command("SENTINEL", "CKQUORUM", "jobs"), "^NOQUORUM 1 usable")
+        with cluster.Connection(alive[0]) as client:
+            client.command("CLIENT", "SETINFO", "LIB-NAME", "node-redis")
+            self.assertRegex(client.command("SENTINEL", "MASTER", "jobs"), "^NOQUORUM .* another")
 
 
 class ReplicaPorts(harness.TestCase):

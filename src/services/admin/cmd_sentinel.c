@@ -17,6 +17,7 @@
 #include "base/features.h"
 #include "base/mutant.h"
 #include "base/text.h"
+#include "services/acl/client_line.h"
 #include "services/admin/on_nodes.h"
 #include "services/admin/roles.h"
 
@@ -218,7 +219,15 @@ void sentinel_masters_command(struct command_ctx *ctx)
 void sentinel_master_command(struct command_ctx *ctx)
 {
     struct view view;
-    if (view_of_named(ctx, &view)) {
+    if (!view_of_named(ctx, &view)) {
+        return;
+    }
+    /* node-redis asks the next Sentinel only after an error.  Told that the master is down, it
+     * would keep asking this node, and hold back all requests to a healthy master meanwhile. */
+    if (view.is_down && ctx->conn != NULL &&
+        admin_client_uses(conn_state(ctx->conn), "node-redis")) {
+        reply_error(ctx->reply, "NOQUORUM this node knows no master: ask another Sentinel");
+    } else {
         reply_master(ctx, &view);
     }
 }
