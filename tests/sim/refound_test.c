@@ -71,18 +71,25 @@ static void grow(struct scene *scene)
 }
 
 /* `damage` stops the survivor, and sets the counters to what is left. */
+static struct scene refounded_after(void (*damage)(struct scene *), bool crashes)
+{
+    struct scene scene = { .nodes = several_new(1, 3) };
+    scene.survivor = scene.nodes.machines[0];
+    scene.shelf = sim_node_new(scene.nodes.world, "shelf");
+    count_up(&scene, WRITES);
+    damage(&scene);
+    while (scene.nodes.count > 1) {
+        machine_remove(scene.nodes.machines[--scene.nodes.count]);
+    }
+    refound(&scene, crashes);
+    return scene;
+}
+
 static void play(void (*damage)(struct scene *))
 {
     for (unsigned fate = 0; fate < FATES && test_failures == 0; fate++) {
-        struct scene scene = { .nodes = several_new(1, 3) };
-        struct machine *survivor = scene.survivor = scene.nodes.machines[0];
-        scene.shelf = sim_node_new(scene.nodes.world, "shelf");
-        count_up(&scene, WRITES);
-        damage(&scene);
-        while (scene.nodes.count > 1) {
-            machine_remove(scene.nodes.machines[--scene.nodes.count]);
-        }
-        refound(&scene, fate == CRASHES_AT_ONCE);
+        struct scene scene = refounded_after(damage, fate == CRASHES_AT_ONCE);
+        struct machine *survivor = scene.survivor;
         count_up(&scene, WRITES / 2);
         if (fate == GROWS) {
             grow(&scene);
@@ -324,20 +331,6 @@ TEST(parts_of_entries_cannot_be_applied)
 
 /* ── damage after the new cluster has begun ──────────────────────────────────────────────────── */
 
-static struct scene refounded_after(void (*damage)(struct scene *))
-{
-    struct scene scene = { .nodes = several_new(1, 3) };
-    scene.survivor = scene.nodes.machines[0];
-    scene.shelf = sim_node_new(scene.nodes.world, "shelf");
-    count_up(&scene, WRITES);
-    damage(&scene);
-    while (scene.nodes.count > 1) {
-        machine_remove(scene.nodes.machines[--scene.nodes.count]);
-    }
-    refound(&scene, /* crashes= */ false);
-    return scene;
-}
-
 static void leave_whole(struct scene *scene)
 {
     stop(scene->survivor);
@@ -348,7 +341,7 @@ TEST(writes_after_the_salvage_of_a_sole_voter_outlast_a_restart)
     void (*const damages[])(struct scene *) = { lose_partition, lose_entry,   lose_log,
                                                 empty_log,      put_log_back, put_partition_ahead };
     for (size_t i = 0; i < ARRAY_COUNT(damages); i++) {
-        struct scene scene = refounded_after(leave_whole);
+        struct scene scene = refounded_after(leave_whole, /* crashes= */ false);
         wait_ms(&scene.nodes, 1100);
         damages[i](&scene);
         for (uint32_t starts = 0; starts < 3; starts++) {
@@ -365,7 +358,7 @@ TEST(writes_after_the_salvage_of_a_sole_voter_outlast_a_restart)
 /* What is left of its log says that it votes alone. */
 TEST(a_founder_that_has_lost_the_new_log_does_not_elect_itself)
 {
-    struct scene scene = refounded_after(put_log_back);
+    struct scene scene = refounded_after(put_log_back, /* crashes= */ false);
     struct machine *joiners[2];
     char path[PATH_BYTES];
     for (uint32_t i = 0; i < 2; i++) {
