@@ -400,6 +400,9 @@ enum {
     ASK_BYTES_MAX = KEY_BYTES_MAX + 4096,
     ASK_REPLY_BYTES_MAX = 4 << 20, /* one frame, which others wait behind */
 
+    /* So many commands may wait for the configuration file, the ACL file or certificates. */
+    FILE_WAITERS_MAX = 256,
+
     /* Messages, invalidations and MONITOR (services/push, pubsub). */
     SUBSCRIPTIONS_BYTES_MAX = 256 << 20, /* of one kind on a node: a million with short names */
     TRACKING_PREFIXES_MAX = 256,         /* of a client: each is compared with all others */

@@ -770,8 +770,7 @@ void config_deinit(struct config *config)
     *config = (struct config){ 0 };
 }
 
-/* A copy that owns its strings. */
-static void config_copy(const struct config *config, struct config *out)
+void config_copy(const struct config *config, struct config *out)
 {
     *out = *config;
     out->file = mem_string(slice_from(config->file));

@@ -239,6 +239,8 @@ struct config {
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
 void config_defaults(struct config *config);
+/* The copy owns its strings. */
+void config_copy(const struct config *config, struct config *out);
 void config_deinit(struct config *config);
 
 enum config_outcome {

@@ -23,9 +23,9 @@ _Static_assert((int)MEMBERS_BYTES_MAX <= (int)DATA_DIR_MEMBERS_BYTES_MAX,
 
 /* ── the contents ────────────────────────────────────────────────────────────────────────────── */
 
-static struct list_mark mark_of(const struct members *members)
+static struct list_mark mark_of(const struct meta_file *file, const struct members *members)
 {
-    return (struct list_mark){ members->index, members->epoch };
+    return (struct list_mark){ members->index, members->epoch, file->stamped.serial + 1 };
 }
 
 void meta_file_start(struct cluster *cluster)
@@ -35,7 +35,7 @@ void meta_file_start(struct cluster *cluster)
     bool has_list = meta->is_clustered && !MUTANT(MUT_REPLAYED_LIST_UNWRITTEN) &&
                     members_decode(&stored, slice_make(meta->members, meta->members_size));
     struct meta_file *file = &cluster->meta_file;
-    file->stamped = file->written = mark_of(has_list ? &stored : &cluster->members);
+    file->stamped = file->written = mark_of(file, has_list ? &stored : &cluster->members);
 }
 
 /* After a change to `always`, earlier writes may be acknowledged and not synced yet. */
@@ -67,7 +67,7 @@ static void stamp(struct cluster *cluster)
     recovery_stamp(cluster->io, is_settled,
                    has_lax_writes(cluster) ? AOF_SYNC_NO : cluster->config->appendfsync,
                    &cluster->meta);
-    cluster->meta_file.stamped = mark_of(&cluster->members);
+    cluster->meta_file.stamped = mark_of(&cluster->meta_file, &cluster->members);
 }
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
@@ -136,6 +136,17 @@ void meta_file_write_soon(struct cluster *cluster)
     stamp(cluster);
     cluster->meta_file.is_due = true;
     meta_file_tick(cluster);
+}
+
+uint64_t meta_file_amend_list(struct cluster *cluster)
+{
+    struct meta_file *file = &cluster->meta_file;
+    if (!MUTANT(MUT_LIST_PASSES_MARK)) {
+        /* A write that is under way may have the list alone, so it is not to count. */
+        file->writing = file->written;
+    }
+    meta_file_write_soon(cluster);
+    return file->stamped.serial;
 }
 
 bool meta_file_take_event(struct cluster *cluster, const struct io_event *event)

@@ -19,9 +19,10 @@
 struct cluster;
 struct io_event;
 
-/* This names one state of the list of members. */
+/* This names one state of the list of members, and counts the states of the whole file. */
 struct list_mark {
     uint64_t index, epoch;
+    uint64_t serial;
 };
 
 struct meta_file {
@@ -40,11 +41,19 @@ struct meta_file {
 /* Notes which list the file has at the start.  The log may have led to a later one. */
 void meta_file_start(struct cluster *cluster);
 /* Blocks until the disk has the node's present state.  It is for a node that cannot go on without
- * that, because it takes another identity or cluster version, for one that loads or saves its ACL
- * file, and for a lone one.  < 0: -errno. */
+ * that, because it takes another identity or cluster version, for one that starts, and for a lone
+ * one.  < 0: -errno. */
 MUST_USE int meta_file_write(struct cluster *cluster);
 /* Has a worker write the node's present state, again and again if that fails. */
 void meta_file_write_soon(struct cluster *cluster);
+/* Does the same for a change that belongs to the list of this iteration, so that the list counts as
+ * written only together with it.  Returns the change's serial number. */
+uint64_t meta_file_amend_list(struct cluster *cluster);
+/* The disk has the state with this serial number, or refuses the file at present. */
+static inline bool meta_file_has_tried(const struct meta_file *file, uint64_t serial)
+{
+    return file->written.serial >= serial || file->retry_ms != 0;
+}
 /* True: the event belongs to that worker. */
 bool meta_file_take_event(struct cluster *cluster, const struct io_event *event);
 /* Repeats a write that has failed.  Call it a few times a second. */

@@ -48,11 +48,12 @@ enum command_flag {
                                       that no argument names (SORT k BY w_*) */
     COMMAND_FOR_NODES = 1 << 21,   /* takes ON (admin/on_nodes.h), so it runs without a conn */
     COMMAND_PREPARES_OPTIONS = 1 << 22, /* without optional arguments `prepare` has nothing to do */
-    COMMAND_POPS = 1 << 23,      /* hands out a job: its answer must not be lost (forward.h) */
-    COMMAND_GROWS = 1 << 24,     /* may need much more memory than it brings (type_ops.growth) */
-    COMMAND_LONG_ARGS = 1 << 25, /* an argument may exceed VALUE_BYTES_MAX */
-    COMMAND_TAKES = 1 << 26,     /* pops a list, set or sorted set into its reply (deliveries.h) */
-    COMMAND_SCRIPT = 1 << 29,    /* runs a script: it has one more argument (script/caller.h) */
+    COMMAND_POPS = 1 << 23,       /* hands out a job: its answer must not be lost (forward.h) */
+    COMMAND_GROWS = 1 << 24,      /* may need much more memory than it brings (type_ops.growth) */
+    COMMAND_LONG_ARGS = 1 << 25,  /* an argument may exceed VALUE_BYTES_MAX */
+    COMMAND_TAKES = 1 << 26,      /* pops a list, set or sorted set into its reply (deliveries.h) */
+    COMMAND_USES_FILES = 1 << 27, /* may wait for the operator's files (COMMAND_WAIT_FILES) */
+    COMMAND_SCRIPT = 1 << 29,     /* runs a script: it has one more argument (script/caller.h) */
 };
 
 /* What happens when the keys of a command lie in different partitions. */
@@ -196,6 +197,9 @@ struct command_ctx {
         COMMAND_WAIT_SCRUB,    /* SCRUB: answered when the files have been read again */
         COMMAND_WAIT_RECOVER,  /* CLUSTER RECOVER: answered by the host, when it is over */
         COMMAND_WAIT_WRITES,   /* CLIENT PAUSE ... ON: answered when no write is under way */
+        COMMAND_WAIT_FILES, /* CONFIG REWRITE ...: nothing was done; it runs again when a worker has
+                               read or written its files */
+        COMMAND_WAIT_MARK,  /* ACL SAVE: answered when host->users->is_marked */
     } wait;
     struct {
         uint32_t argc;

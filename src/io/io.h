@@ -204,6 +204,7 @@ enum io_file_kind {
     IO_FILE_FREE_SPACE, /* path -> result: bytes a normal user may still write there */
     IO_MEMORY_RELEASE,  /* gives memory that the process does not use back to the machine: no file,
                            but as slow as one */
+    IO_CALL,            /* It runs call(owner), for files outside the data directory. */
 };
 
 enum io_file_flags {
@@ -239,6 +240,7 @@ struct io_file_op {
     uint64_t size;
     uint64_t offset;
     struct buffer *list;
+    void (*call)(void *owner);
     void *owner;             /* comes back in the event */
     int64_t result;          /* set when it has ended: >= 0, or -errno */
     struct io_file_op *next; /* the backend's */

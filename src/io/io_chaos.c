@@ -344,6 +344,7 @@ static bool needs_space(const struct io_file_op *op)
     case IO_FILE_LOCK:
     case IO_FILE_FREE_SPACE:
     case IO_MEMORY_RELEASE:
+    case IO_CALL:
         return false;
     }
     UNREACHABLE();
@@ -353,7 +354,8 @@ static bool needs_space(const struct io_file_op *op)
 static bool file_ends(const struct chaos_io *chaos, struct io_file_op *op)
 {
     struct faults_disk disk = faults_disk(&chaos->faults);
-    bool is_about_disk = op->kind != IO_MEMORY_RELEASE && op->kind != IO_FILE_CLOSE;
+    bool is_about_disk =
+        op->kind != IO_MEMORY_RELEASE && op->kind != IO_FILE_CLOSE && op->kind != IO_CALL;
     if (disk.fails && is_about_disk) {
         op->result = -EIO;
     } else if (disk.is_full && op->kind == IO_FILE_FREE_SPACE) {

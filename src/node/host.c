@@ -409,6 +409,18 @@ static int host_config_set(struct host *host, const struct slice *pairs, uint32_
     return status;
 }
 
+static bool rewrite(struct file_job *job)
+{
+    return config_rewrite(&job->config, &job->error) == 0;
+}
+
+static int host_config_rewrite(struct host *host, struct buffer *error)
+{
+    struct node *node = node_of(host);
+    struct file_job *job = file_job_await(node, rewrite, node->config, slice_from(""));
+    return job != NULL ? file_job_end(job, error) : HOST_AWAITS_FILES;
+}
+
 /* ── actions ─────────────────────────────────────────────────────────────────────────────────── */
 
 static int host_snapshot_start(struct host *host)
@@ -500,7 +512,7 @@ void host_init(struct node *node)
                      .name = config_name,
                      .get = config_get_text,
                      .set = host_config_set,
-                     .rewrite = config_rewrite },
+                     .rewrite = host_config_rewrite },
         .stream = { changes, changes->psync, feed_open, psync_open, psync_describe },
         .users = &host_users,
         .cluster = &node->cluster,

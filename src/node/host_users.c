@@ -23,35 +23,32 @@ static bool has_own_users(const struct config *config)
     return config->aclfile[0] != '\0' || config->user_lines.size > 0;
 }
 
-static bool own_users_parse(const struct config *config, const struct acl *acl,
-                            struct acl_users *out, struct buffer *error)
+/* Reads the ACL file, or copies the `user` lines. */
+static bool own_source_read(const struct config *config, struct buffer *out, struct buffer *error)
 {
-    if (config->aclfile[0] != '\0' && config->user_lines.size > 0) {
+    if (config->aclfile[0] == '\0') {
+        buffer_append_slice(out, buffer_slice(&config->user_lines));
+        return true;
+    }
+    if (config->user_lines.size > 0) {
         buffer_append_text(error, "define users either in `user` lines or in aclfile, not in both");
         return false;
     }
-    struct acl_reading reading = acl_reading_of(acl, /* is_stored= */ false);
-    if (config->aclfile[0] == '\0') {
-        return acl_users_read(out, &reading, buffer_slice(&config->user_lines), "user lines",
-                              error);
-    }
-    struct buffer text = { 0 };
-    int status = config_text_read(config->aclfile, &text);
+    int status = config_text_read(config->aclfile, out);
     if (status < 0) {
         buffer_printf(error, "%s: %s", config->aclfile, strerror(-status));
     }
-    bool is_read =
-        status == 0 && acl_users_read(out, &reading, buffer_slice(&text), config->aclfile, error);
-    buffer_free(&text);
-    return is_read;
+    return status == 0;
 }
 
-/* The users of the options, and their text as it would be stored. */
-static bool own_users_read(const struct config *config, const struct acl *acl,
-                           struct acl_users *out, struct buffer *out_text, struct buffer *error)
+/* Returns the users of that source, and their text as it would be stored. */
+static bool own_users_parse(const struct config *config, const struct acl *acl, struct slice source,
+                            struct acl_users *out, struct buffer *out_text, struct buffer *error)
 {
+    struct acl_reading reading = acl_reading_of(acl, /* is_stored= */ false);
+    const char *name = config->aclfile[0] != '\0' ? config->aclfile : "user lines";
     struct acl_users parsed;
-    if (!own_users_parse(config, acl, &parsed, error)) {
+    if (!acl_users_read(&parsed, &reading, source, name, error)) {
         return false;
     }
     acl_users_write(&parsed, out_text);
@@ -61,6 +58,17 @@ static bool own_users_read(const struct config *config, const struct acl *acl,
         fits && acl_users_read_stored(out, &acl->table, buffer_slice(out_text), &acl->users, error);
     out->omits_default = parsed.omits_default;
     acl_users_free(&parsed);
+    return is_read;
+}
+
+/* It blocks, and is for a node that starts. */
+static bool own_users_read(const struct config *config, const struct acl *acl,
+                           struct acl_users *out, struct buffer *out_text, struct buffer *error)
+{
+    struct buffer source = { 0 };
+    bool is_read = own_source_read(config, &source, error) &&
+                   own_users_parse(config, acl, buffer_slice(&source), out, out_text, error);
+    buffer_free(&source);
     return is_read;
 }
 
@@ -269,43 +277,71 @@ static const char no_file[] =
     "This instance is not configured to use an ACL file. Users that ACL SETUSER makes are kept in "
     "the data directory without one.";
 
-static bool host_users_load(struct host *host, struct acl_users *out, struct buffer *error)
+static bool file_read(struct file_job *job)
+{
+    return own_source_read(&job->config, &job->text, &job->error);
+}
+
+static int host_users_load(struct host *host, struct acl_users *out, struct buffer *error)
 {
     struct node *node = host->node;
     if (!has_own_users(node->config)) {
         buffer_append_text(error, no_file);
-        return false;
+        return -ENOENT;
+    }
+    struct file_job *job = file_job_await(node, file_read, node->config, slice_from(""));
+    if (job == NULL) {
+        return HOST_AWAITS_FILES;
     }
     struct buffer text = { 0 };
     *out = (struct acl_users){ .count = 0 };
-    bool is_good = own_users_read(node->config, node->acl, out, &text, error) &&
-                   node_is_guarded(node, node->config, out, error);
+    bool is_good =
+        job->is_good &&
+        own_users_parse(node->config, node->acl, buffer_slice(&job->text), out, &text, error) &&
+        node_is_guarded(node, node->config, out, error);
+    (void)file_job_end(job, error);
     if (is_good) {
         users_file_await(node, buffer_slice(&text));
     } else {
         acl_users_free(out);
     }
     buffer_free(&text);
-    return is_good;
+    return is_good ? 0 : -EINVAL;
 }
 
-static bool host_users_save(struct host *host, struct buffer *error)
+static bool file_write(struct file_job *job)
 {
-    const char *path = ((const struct node *)host->node)->config->aclfile;
-    if (path[0] == '\0') {
+    const char *path = job->config.aclfile;
+    int status = config_text_replace(path, buffer_slice(&job->text));
+    if (status < 0) {
+        buffer_printf(&job->error, "%s cannot be written: %s", path, strerror(-status));
+    }
+    return status == 0;
+}
+
+static int host_users_save(struct host *host, struct buffer *error)
+{
+    struct node *node = host->node;
+    if (node->config->aclfile[0] == '\0') {
         buffer_append_text(error, no_file);
-        return false;
+        return -ENOENT;
     }
     struct buffer text = { 0 };
     acl_users_write(&host->acl->users, &text);
-    int status = config_text_replace(path, buffer_slice(&text));
-    if (status < 0) {
-        buffer_printf(error, "%s cannot be written: %s", path, strerror(-status));
-    } else {
-        users_file_mark(host->node, buffer_slice(&text));
-    }
+    struct file_job *job = file_job_await(node, file_write, node->config, buffer_slice(&text));
     buffer_free(&text);
-    return status == 0;
+    if (job == NULL) {
+        return HOST_AWAITS_FILES;
+    }
+    if (job->is_good) {
+        users_file_mark(node, buffer_slice(&job->text));
+    }
+    return file_job_end(job, error);
+}
+
+static bool host_users_is_marked(struct host *host)
+{
+    return users_file_is_marked(host->node);
 }
 
 static uint64_t host_random(struct host *host)
@@ -340,6 +376,7 @@ const struct host_users host_users = {
     .yield_to = users_file_may_replace,
     .load = host_users_load,
     .save = host_users_save,
+    .is_marked = host_users_is_marked,
     .random = host_random,
 };
 

@@ -254,6 +254,9 @@ static int run(struct node *node, struct log *log)
         }
         int status = node_run_once(node);
         if (status <= 0) {
+            if (node->tls_reload.is_due) {
+                wants_files_reopened = 1; /* A node that begins anew keeps its certificates. */
+            }
             return status;
         }
     }

@@ -43,7 +43,6 @@
 #include "services/admin/admin.h"
 #include "services/push/push.h"
 #include "services/script/engine.h"
-#include "storage/data_copy.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -243,6 +242,9 @@ static uint32_t handle_events(struct node *node)
         if (event.owner == node->shard.aof) {
             aof_on_event(node->shard.aof, &event);
             shard_apply_durable(&node->shard);
+        } else if (UNLIKELY(event.kind == IO_EVENT_FILE) &&
+                   file_job_take_event(&node->file_job, &event)) {
+            file_job_pass_on(node);
         } else if (event.kind == IO_EVENT_FILE && event.owner == &node->relief) {
             relief_on_event(&node->relief);
         } else if (event.kind == IO_EVENT_FILE && event.owner == &node->tier.files) {
@@ -262,7 +264,7 @@ static uint32_t handle_events(struct node *node)
             snapshot_transfers_on_event(node->cluster.transfers, &event);
         } else if (removal_owns(node->cluster.removal, &event)) {
             removal_on_event(&node->cluster, &event);
-        } else if (data_copy_take_event(node->cluster.forks.copy, &event)) {
+        } else if (forks_take_event(&node->cluster, &event)) {
             continue;
         } else if (event.kind != IO_EVENT_WAKE && server_owns(node->server, &event)) {
             front_on_event(&node->dispatch, &event);
@@ -641,19 +643,21 @@ static void drain_files(struct node *node)
 {
     struct snapshot_writer *writer = node->snapshots.writer;
     while ((writer != NULL && snapshot_writer_is_busy(writer)) || relief_is_busy(&node->relief) ||
-           scrub_is_busy(&node->scrub) || data_copy_is_busy(node->cluster.forks.copy) ||
+           scrub_is_busy(&node->scrub) || forks_is_busy(&node->cluster.forks) ||
            node->tier.files.busy > 0 || node->free_space.is_measuring ||
-           data_dir_is_busy(node->cluster.data_dir)) {
+           data_dir_is_busy(node->cluster.data_dir) || node->file_job.state == FILE_JOB_RUNNING) {
         io_wait(node->io, io_clock_ns(node->io) + NS_PER_S);
         struct io_event event;
         while (io_next(node->io, &event)) {
             if (scrub_take_event(&node->scrub, &event) ||
                 free_space_take_event(&node->free_space, &event) ||
                 meta_file_take_event(&node->cluster, &event) ||
-                data_copy_take_event(node->cluster.forks.copy, &event)) {
+                forks_take_event(&node->cluster, &event)) {
                 continue;
             }
-            if (removal_owns(node->cluster.removal, &event)) {
+            if (file_job_take_event(&node->file_job, &event)) {
+                (void)file_job_end(&node->file_job, NULL);
+            } else if (removal_owns(node->cluster.removal, &event)) {
                 removal_on_event(&node->cluster, &event);
             } else if (event.kind == IO_EVENT_FILE && event.owner == &node->relief) {
                 relief_on_event(&node->relief);

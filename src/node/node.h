@@ -19,7 +19,9 @@
 #include "config/config.h"
 #include "control/cluster.h"
 #include "node/container.h"
+#include "node/file_job.h"
 #include "node/free_space.h"
+#include "node/node_tls.h"
 #include "node/sentinel.h"
 #include "node/stop.h"
 #include "node/users_file.h"
@@ -77,8 +79,9 @@ struct node {
     uint64_t settings_epoch; /* of the members, when their settings were last followed */
     struct users_file users_file;
     struct host host;
-    uint64_t tls_interval_began_ns; /* of tls-auto-reload-interval */
-    uint64_t time_told_us;          /* by TIME: it never tells the same twice */
+    struct file_job file_job;
+    struct tls_reload tls_reload;
+    uint64_t time_told_us; /* by TIME: it never tells the same twice */
     struct cluster cluster;
     struct relief relief;
     struct defrag defrag;
@@ -90,12 +93,11 @@ struct node {
     struct node_rates rates;
     char told_reason[READINESS_REASON_BYTES]; /* why it is not ready, as the manager knows */
     bool has_shard, is_serving;
-    bool is_supervised;         /* a service manager wants to know how the node is */
-    bool has_told_ready;        /* it was told READY=1 */
-    bool is_expiry_active;      /* DEBUG SET-ACTIVE-EXPIRE */
-    bool was_full;              /* disk full, as last logged */
-    bool has_tls_reload_failed; /* the last time that the files were read again */
-    uint64_t faults_seen;       /* faults.changes, as logged last */
+    bool is_supervised;    /* a service manager wants to know how the node is */
+    bool has_told_ready;   /* it was told READY=1 */
+    bool is_expiry_active; /* DEBUG SET-ACTIVE-EXPIRE */
+    bool was_full;         /* disk full, as last logged */
+    uint64_t faults_seen;  /* faults.changes, as logged last */
     uint64_t corrupted_seen;
     struct clock_steps steps; /* of the wall clock, as last logged */
     bool is_joining;          /* no member yet: nothing but `join` runs */

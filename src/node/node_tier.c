@@ -35,7 +35,6 @@ void node_tier_init(struct node *node)
  * The files that the node has count as room. */
 static void look_at_disk(const struct node *node)
 {
-    struct io_file_op op = { .kind = IO_FILE_FREE_SPACE, .path = node->config->data_dir };
     uint64_t data = keyspace_stats(&node->shard.keyspace).data_bytes;
     uint64_t most = min_u64(node->config->max_data, ROOM_UNLIMITED / DISK_TIMES);
     uint64_t log =
@@ -43,7 +42,7 @@ static void look_at_disk(const struct node *node)
                       min_u64(node->config->snapshot_log_size, ROOM_UNLIMITED / DISK_TIMES));
     uint64_t needed = DISK_TIMES * most - SNAPSHOT_GENERATIONS * min_u64(data, most) + log -
                       min_u64(log, aof_stats(node->shard.aof).log_bytes);
-    int64_t free_bytes = most > 0 ? io_file_run(node->io, &op) : -1;
+    int64_t free_bytes = most > 0 ? free_space_bytes(&node->free_space) : -1;
     if (free_bytes >= 0 && (uint64_t)free_bytes < needed) {
         log_event(node->log, LOG_WARN, "disk_too_small", LOG_I64("free_bytes", free_bytes),
                   LOG_U64("free_bytes_needed", needed),

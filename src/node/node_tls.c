@@ -22,52 +22,88 @@ static uint64_t fingerprint_of(const struct io_tls_policy *policy)
     return sum;
 }
 
-/* What nobody has asked for is logged only if it changes something. */
-static bool files_load(struct node *node, const struct config *config, bool is_asked_for,
+/* Puts the files of the job in force.  What nobody has asked for is logged only if it changes
+ * something.  Ends the job, and returns whether it was good. */
+static bool files_take(struct node *node, struct file_job *job, bool is_asked_for,
                        struct buffer *error)
 {
     struct io_tls *tls = io_tls_find(node->io);
-    struct io_tls_policy policy;
-    if (!config_tls_load(config, &policy, error)) {
-        return false;
+    if (job->is_good) {
+        if (is_asked_for || node->tls_reload.has_failed ||
+            fingerprint_of(&job->policy) != fingerprint_of(io_tls_policy(tls))) {
+            log_event(node->log, LOG_INFO, "tls_reloaded",
+                      LOG_STR("certificate", job->config.tls_cert_file));
+        }
+        io_tls_set_policy(tls, &job->policy);
+        memset(&job->policy, 0, sizeof(job->policy));
+        node->tls_reload.has_failed = false;
     }
-    if (is_asked_for || node->has_tls_reload_failed ||
-        fingerprint_of(&policy) != fingerprint_of(io_tls_policy(tls))) {
-        log_event(node->log, LOG_INFO, "tls_reloaded",
-                  LOG_STR("certificate", config->tls_cert_file));
-    }
-    io_tls_set_policy(tls, &policy);
-    node->has_tls_reload_failed = false;
-    return true;
+    return file_job_end(job, error) == 0;
 }
 
-static void reload(struct node *node, bool is_asked_for)
+static bool read_for_command(struct file_job *job)
 {
+    return config_tls_load(&job->config, &job->policy, &job->error);
+}
+
+/* A job is known by its function, so a reload cannot take the result of a command. */
+static bool read_for_reload(struct file_job *job)
+{
+    return read_for_command(job);
+}
+
+/* ── reloading ───────────────────────────────────────────────────────────────────────────────── */
+
+void node_tls_step(struct node *node)
+{
+    struct tls_reload *reload = &node->tls_reload;
+    struct file_job *job =
+        reload->is_due ? file_job_await(node, read_for_reload, node->config, slice_from("")) : NULL;
+    if (job == NULL) {
+        return;
+    }
     struct buffer error = { 0 };
-    if (io_tls_find(node->io) != NULL && !files_load(node, node->config, is_asked_for, &error)) {
-        node->has_tls_reload_failed = true;
+    if (!files_take(node, job, reload->is_asked_for, &error)) {
+        reload->has_failed = true;
         log_event(node->log, LOG_ERROR, "tls_reload_failed",
                   LOG_SLICE("reason", buffer_slice(&error)),
                   LOG_STR("meaning", "the certificates of before stay in use"));
     }
     buffer_free(&error);
+    reload->is_due = reload->is_due_again;
+    reload->is_due_again = false;
+    reload->is_asked_for &= reload->is_due;
+}
+
+static void want_reload(struct node *node, bool is_asked_for)
+{
+    struct tls_reload *reload = &node->tls_reload;
+    if (io_tls_find(node->io) != NULL) {
+        reload->is_due_again = reload->is_due;
+        reload->is_due = true;
+        reload->is_asked_for |= is_asked_for;
+        node_tls_step(node);
+    }
 }
 
 void node_tls_reload(struct node *node)
 {
-    reload(node, /* is_asked_for= */ true);
+    want_reload(node, /* is_asked_for= */ true);
 }
 
 void node_tls_tick(struct node *node, uint64_t now_ns)
 {
     uint64_t interval_ns = node->config->tls_auto_reload_interval * UINT64_C(1000000000);
-    if (interval_ns == 0 || node->tls_interval_began_ns == 0) {
-        node->tls_interval_began_ns = now_ns;
-    } else if (now_ns - node->tls_interval_began_ns >= interval_ns) {
-        node->tls_interval_began_ns = now_ns;
-        reload(node, /* is_asked_for= */ false);
+    uint64_t *began_ns = &node->tls_reload.interval_began_ns;
+    if (interval_ns == 0 || *began_ns == 0) {
+        *began_ns = now_ns;
+    } else if (now_ns - *began_ns >= interval_ns) {
+        *began_ns = now_ns;
+        want_reload(node, /* is_asked_for= */ false);
     }
 }
+
+/* ── CONFIG SET ──────────────────────────────────────────────────────────────────────────────── */
 
 /* The next link to or from a member that is up without TLS. */
 static bool plain_link_next(const struct node *node, uint32_t *at, struct peer_link_info *out)
@@ -80,9 +116,14 @@ static bool plain_link_next(const struct node *node, uint32_t *at, struct peer_l
     return false;
 }
 
+struct change {
+    struct node *node;
+    bool awaits_files;
+};
+
 static bool change_is_guarded(void *owner, const struct config *config, struct buffer *error)
 {
-    const struct node *node = owner;
+    const struct node *node = ((const struct change *)owner)->node;
     return node_is_guarded(node, config, &node->acl->users, error) &&
            node_tier_allows(node, config, error);
 }
@@ -90,10 +131,11 @@ static bool change_is_guarded(void *owner, const struct config *config, struct b
 /* The last check of a CONFIG SET: what passes it is in force. */
 static bool change_take(void *owner, const struct config *config, struct buffer *error)
 {
-    struct node *node = owner;
+    struct change *change = owner;
+    struct node *node = change->node;
     struct peer_link_info link;
     uint32_t at = 0;
-    if (!change_is_guarded(node, config, error)) {
+    if (!change_is_guarded(change, config, error)) {
         return false;
     }
     if (io_tls_find(node->io) == NULL) {
@@ -110,7 +152,9 @@ static bool change_take(void *owner, const struct config *config, struct buffer 
                       link.node);
         return false;
     }
-    return files_load(node, config, /* is_asked_for= */ true, error);
+    struct file_job *job = file_job_await(node, read_for_command, config, slice_from(""));
+    change->awaits_files = job == NULL;
+    return job != NULL && files_take(node, job, /* is_asked_for= */ true, error);
 }
 
 int node_tls_config_set(struct node *node, const struct slice *pairs, uint32_t count,
@@ -123,14 +167,15 @@ int node_tls_config_set(struct node *node, const struct slice *pairs, uint32_t c
                                            strlen("tls-")) == 0;
     }
     enum io_tls_mode before = config_cluster_tls(node->config);
+    struct change change = { .node = node };
     int status =
         config_set_if(node->config, pairs, count, is_about_tls ? change_take : change_is_guarded,
-                      node, out_changes, error);
+                      &change, out_changes, error);
     enum io_tls_mode now = config_cluster_tls(node->config);
     if (now != before && now != IO_TLS_NO && node->cluster.peers != NULL) {
         peers_close_plain(node->cluster.peers);
     }
-    return status;
+    return change.awaits_files ? HOST_AWAITS_FILES : status;
 }
 
 void node_tls_facts(const struct node *node, struct host_facts *out)
@@ -158,5 +203,5 @@ void node_tls_facts(const struct node *node, struct host_facts *out)
     out->tls.connections = io_tls_stats(tls)->connections;
     out->tls.handshakes = io_tls_stats(tls)->handshakes;
     out->tls.handshakes_failed = io_tls_stats(tls)->handshakes_failed;
-    out->tls.has_reload_failed = node->has_tls_reload_failed;
+    out->tls.has_reload_failed = node->tls_reload.has_failed;
 }

@@ -20,6 +20,7 @@ void users_file_mark(struct node *node, struct slice text)
     struct data_dir_meta *meta = &cluster->meta;
     uint64_t digest = user_list_digest(text);
     uint32_t revision = user_list_revision(buffer_slice(&cluster->users));
+    bool is_start = node->users_file.state == USERS_FILE_READ;
     node->users_file.state = USERS_FILE_SETTLED; /* the file of the start is outdated now */
     node->users_file.awaited_digest = 0;
     if (cluster->data_dir == NULL ||
@@ -30,12 +31,19 @@ void users_file_mark(struct node *node, struct slice text)
     meta->users_file_digest = digest;
     meta->users_file_revision = revision;
     /* A node that is loading does not know its members yet, and writes the file when it does. */
-    if (node->loading == NULL) {
-        /* An operator may edit the file and restart the node as soon as the command is answered. */
-        if (meta_file_write(cluster) < 0) {
-            meta_file_write_soon(cluster);
-        }
+    if (node->loading != NULL) {
+        return;
     }
+    /* A start has no command that could wait instead, and a single node may report no epoch. */
+    bool must_block = is_start || cluster->members.count == 1;
+    if (!must_block || meta_file_write(cluster) < 0) {
+        node->users_file.mark_serial = meta_file_amend_list(cluster);
+    }
+}
+
+bool users_file_is_marked(const struct node *node)
+{
+    return meta_file_has_tried(&node->cluster.meta_file, node->users_file.mark_serial);
 }
 
 static void mark_if_loaded(struct node *node)
@@ -183,6 +191,10 @@ void users_file_step(struct node *node)
     if (file->state == USERS_FILE_LOADED) {
         accept_file(node);
         audit_load(node);
+        file->state = USERS_FILE_MARKING;
+    }
+    if (file->state == USERS_FILE_MARKING && users_file_is_marked(node)) {
+        file->state = USERS_FILE_SETTLED;
         log_event(node->log, LOG_INFO, "users_file_loaded");
     }
 }

@@ -7,6 +7,10 @@
  * no user has changed since the mark.  The node cannot judge that itself, because it may have
  * missed changes while it was down.
  *
+ * An operator may edit the file and restart the node as soon as ACL LOAD or ACL SAVE is answered.
+ * So both wait until the mark is on disk.  ACL LOAD waits for it as for the users themselves, which
+ * is half of `request-timeout` at most.  A mark that is lost only keeps an edit from being loaded.
+ *
  * `user` lines of the configuration file count as an ACL file.
  */
 #pragma once
@@ -21,7 +25,8 @@ enum users_file_state {
     USERS_FILE_READ,   /* not yet compared with the stored users */
     USERS_FILE_EDITED, /* to be sent to the leader */
     USERS_FILE_SENT,
-    USERS_FILE_LOADED, /* the leader has taken it */
+    USERS_FILE_LOADED,  /* the leader has taken it */
+    USERS_FILE_MARKING, /* its mark is on the way to the disk */
 };
 
 struct users_file {
@@ -30,6 +35,7 @@ struct users_file {
     struct buffer text; /* the users of the file, as they would be stored */
     uint64_t retry_ms;
     uint64_t awaited_digest; /* of the file of an ACL LOAD that has not taken effect; 0: none */
+    uint64_t mark_serial;    /* of the meta file that has the latest mark (control/meta_file.h) */
     bool omits_default;      /* the file has no line for `default` */
     bool is_edit_local;      /* the edited file counts only because this node has no stored users */
 };
@@ -42,5 +48,7 @@ void users_file_follow(struct node *node);
 void users_file_await(struct node *node, struct slice text);
 /* This node has loaded or saved a file with these users. */
 void users_file_mark(struct node *node, struct slice text);
+/* The latest mark is on disk, or the disk has refused it for now. */
+bool users_file_is_marked(const struct node *node);
 /* The leader's verdict on a file and its mark, which are untrusted bytes. */
 bool users_file_may_replace(struct host *host, struct slice text, struct slice mark);

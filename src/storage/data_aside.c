@@ -129,14 +129,11 @@ void data_aside_drop_unfinished(struct io *io, const char *dir)
     buffer_free(&names);
 }
 
-uint32_t data_aside_forks(struct io *io, const char *dir)
+uint32_t data_aside_forks(struct slice names)
 {
-    struct buffer names = { 0 };
     uint32_t count = 0;
-    (void)list(io, dir, &names);
     for (size_t at = 0; at < names.size; at += strlen(names.data + at) + 1) {
         count += matches(names.data + at, "aside-*-fork");
     }
-    buffer_free(&names);
     return count;
 }

@@ -13,6 +13,7 @@
 #pragma once
 
 #include "base/compiler.h"
+#include "base/slice.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -34,5 +35,5 @@ MUST_USE int data_aside_finish(struct io *io, const char *dir);
 
 /* Deletes the files of a copy that was not completed. */
 void data_aside_drop_unfinished(struct io *io, const char *dir);
-/* How many folders of forks there are. */
-uint32_t data_aside_forks(struct io *io, const char *dir);
+/* Counts the folders of forks among the names that IO_FILE_LIST has found in a data directory. */
+uint32_t data_aside_forks(struct slice names);

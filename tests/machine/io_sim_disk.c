@@ -292,6 +292,9 @@ static int64_t file_execute(struct sim_io *io, const struct io_file_op *op, uint
         return free_space(io);
     case IO_MEMORY_RELEASE:
         return 0; /* it is everybody's */
+    case IO_CALL:
+        op->call(op->owner);
+        return 0;
     }
     UNREACHABLE();
 }

@@ -127,7 +127,7 @@ COUNTED = names("interface cache maxmemory standby victims demand copy_room tier
 # The first need not run without it; the others also look at memory, which only jemalloc counts.
 ONLY_SANITIZED = names("commands dump library long_replies requests transactions users", "test_")
 SANITIZED = ONLY_SANITIZED + names("""limits metrics operations program redis_conf replicas scrub
-                                      seals tls upkeep copy_versions""", "test_")
+                                      seals tls upkeep copy_versions hung_files""", "test_")
 # A lane that begins one of these last would leave the others idle meanwhile.
 LONGEST = ("cluster_sim", "workload_sim", "txn_test", "many_test", "zone_test", "transfer_test",
            "crash_sim", "mixed", "run_spec",

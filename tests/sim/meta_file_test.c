@@ -5,6 +5,9 @@
 
 #include "base/endian.h"
 
+#include <stdlib.h>
+#include <unistd.h>
+
 static const char *const small[] = { "partitions", "16", "chaos", "yes", NULL };
 
 static const char *const COPIES[] = { "/data/meta-a", "/data/meta-b" };
@@ -21,14 +24,34 @@ static unsigned copies_with(const struct machine *machine, const char *text)
     return count;
 }
 
-/* The offsets are those of storage/data_dir.c. */
-static bool disk_warns_of_lax_sync(const struct machine *machine)
+/* The operator's files are real ones, since they lie outside the data directory. */
+static void acl_file_write(const char *path, const char *user)
+{
+    char line[64];
+    (void)snprintf(line, sizeof(line), "user %s on nopass\n", user);
+    CHECK_EQ(config_text_replace(path, slice_from(line)), 0);
+}
+
+static struct many *many_with_acl_file(uint64_t seed, char *path_template)
+{
+    static const char *options[] = { "aclfile", NULL, "partitions", "16", "chaos", "yes", NULL };
+    CHECK_EQ(close(mkstemp(path_template)), 0);
+    options[1] = path_template;
+    return many_new(seed, 3, options);
+}
+
+/* The offsets into it are those of storage/data_dir.c. */
+static const char *newer_copy(const struct machine *machine)
 {
     struct slice a, b;
     CHECK(sim_disk_platter(machine->node, COPIES[0], &a));
     CHECK(sim_disk_platter(machine->node, COPIES[1], &b));
-    const char *newer = load_u64(a.data + 16) > load_u64(b.data + 16) ? a.data : b.data;
-    return (load_u32(newer + 44) & 4) != 0;
+    return load_u64(a.data + 16) > load_u64(b.data + 16) ? a.data : b.data;
+}
+
+static bool disk_warns_of_lax_sync(const struct machine *machine)
+{
+    return (load_u32(newer_copy(machine) + 44) & 4) != 0;
 }
 
 static struct aof_stats log_of(const struct machine *machine)
@@ -49,15 +72,20 @@ static void fill_segments(struct machine *machine)
 
 TEST(the_loop_of_a_member_runs_no_file_operation)
 {
-    struct many *many = many_new(1, 3, small);
+    char path[] = "/tmp/minidb-acl-XXXXXX";
+    struct many *many = many_with_acl_file(1, path);
     uint64_t before[3];
     for (uint32_t i = 0; i < 3; i++) {
         before[i] = sim_node_blocking_operations(many->machines[i]->node);
         CHECK(before[i] > 0);
     }
     struct machine *machine = connected(many->machines[0]);
+    acl_file_write(path, "bertha");
+    CHECK(begins(ASK(machine, "ACL", "LOAD"), "+OK"));
     CHECK(begins(ASK(machine, "ACL", "SETUSER", "annabel"), "+OK"));
+    CHECK(begins(ASK(machine, "ACL", "SAVE"), "+OK"));
     CHECK(begins(ASK(machine, "CONFIG", "SET", "appendfsync", "everysec"), "+OK"));
+    CHECK(begins(ASK(machine, "CONFIG", "SET", "maxmemory", "8gb", "max-data", "16gb"), "+OK"));
     fill_segments(machine);
     CHECK(begins(ASK(machine, "SAVE"), "+OK"));
     (void)many_add(many);
@@ -70,6 +98,38 @@ TEST(the_loop_of_a_member_runs_no_file_operation)
         CHECK_EQ(copies_with(many->machines[i], "annabel"), 2);
     }
     many_free(many);
+    CHECK_EQ(unlink(path), 0);
+}
+
+/* Checks that the node has a new mark of its ACL file, and that a power loss would keep it. */
+static void check_marked(const struct machine *machine, uint64_t *digest)
+{
+    CHECK(cluster_on(machine)->meta.users_file_digest != *digest);
+    *digest = cluster_on(machine)->meta.users_file_digest;
+    CHECK_EQ(load_u64(newer_copy(machine) + 228), *digest);
+}
+
+TEST(a_load_or_save_of_users_is_answered_when_its_mark_is_on_disk)
+{
+    for (uint32_t slow = 0; slow < 3; slow++) {
+        char path[] = "/tmp/minidb-acl-XXXXXX";
+        struct many *many = many_with_acl_file(6, path);
+        struct machine *machine = connected(many->machines[slow]);
+        uint64_t digest = cluster_on(machine)->meta.users_file_digest;
+        CHECK(begins(ASK(machine, "FAULT", "DISK", "DELAY", "20"), "+OK"));
+        acl_file_write(path, "annabel");
+        CHECK(begins(ASK(machine, "ACL", "LOAD"), "+OK"));
+        check_marked(machine, &digest);
+        CHECK(begins(ASK(machine, "ACL", "SETUSER", "bertha"), "+OK"));
+        CHECK(begins(ASK(machine, "ACL", "SAVE"), "+OK"));
+        check_marked(machine, &digest);
+        CHECK(begins(ASK(machine, "ACL", "DELUSER", "bertha"), ":1"));
+        acl_file_write(path, "annabel"); /* This load changes no user. */
+        CHECK(begins(ASK(machine, "ACL", "LOAD"), "+OK"));
+        check_marked(machine, &digest);
+        many_free(many);
+        CHECK_EQ(unlink(path), 0);
+    }
 }
 
 TEST(a_change_of_users_is_answered_when_the_slowest_disk_has_it)

@@ -210,6 +210,9 @@ static void end_with_one_history(struct scene *scene, uint32_t written)
         CHECK(!raft_is_suspect(replica_on(&scene->nodes, machine)->raft));
         CHECK_EQ(cluster_on(machine)->forks.aside > 0, machine == scene->old);
     }
+    uint64_t blocking = sim_node_blocking_operations(scene->old->node);
+    run(scene, 6000); /* It counts its folders again, beside its loop. */
+    CHECK_EQ(sim_node_blocking_operations(scene->old->node), blocking);
     check_aside(scene);
     several_free(&scene->nodes);
 }

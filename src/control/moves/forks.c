@@ -1,5 +1,5 @@
 /*
- * forks.c — see forks.h.  Order: the copy, the meta group, looking.
+ * forks.c — see forks.h.  Order: counting, the copy, the meta group, looking.
  */
 #include "control/moves/forks.h"
 
@@ -19,20 +19,49 @@
 
 enum { RETRY_MS = 2000, COUNT_MS = 5000 };
 
+/* ── counting the folders, which an operator may delete ──────────────────────────────────────── */
+
+static struct io_file_op *listing_of(struct cluster *cluster)
+{
+    struct forks *forks = &cluster->forks;
+    forks->count_ms = cluster->consensus->now_ms + COUNT_MS;
+    forks->is_listing_outdated = false;
+    forks->listing = (struct io_file_op){ .kind = IO_FILE_LIST,
+                                          .flags = IO_FILE_BULK,
+                                          .path = cluster->config->data_dir,
+                                          .list = &forks->names,
+                                          .owner = forks };
+    return &forks->listing;
+}
+
 static void count_aside(struct cluster *cluster)
 {
-    uint32_t count = data_aside_forks(cluster->io, cluster->config->data_dir);
-    for (uint32_t i = 0; count < cluster->forks.aside && i < cluster->consensus->count; i++) {
-        cluster->consensus->replicas[i]->aside.is_complete = false; /* it may be that copy */
+    struct forks *forks = &cluster->forks;
+    if (forks->listing.result >= 0 && !forks->is_listing_outdated) {
+        uint32_t count = data_aside_forks(buffer_slice(&forks->names));
+        for (uint32_t i = 0; count < forks->aside && i < cluster->consensus->count; i++) {
+            cluster->consensus->replicas[i]->aside.is_complete = false; /* it may be that copy */
+        }
+        forks->aside = count;
     }
-    cluster->forks.aside = count;
-    cluster->forks.count_ms = cluster->consensus->now_ms + COUNT_MS;
+    buffer_free(&forks->names);
+}
+
+static void count_again(struct cluster *cluster)
+{
+    struct forks *forks = &cluster->forks;
+    if (!forks->is_listing && forks->copy == NULL &&
+        cluster->consensus->now_ms >= forks->count_ms) {
+        forks->is_listing = true;
+        io_file_submit(cluster->io, listing_of(cluster));
+    }
 }
 
 void forks_start(struct cluster *cluster)
 {
     if (cluster->data_dir != NULL) {
         data_aside_drop_unfinished(cluster->io, cluster->config->data_dir);
+        (void)io_file_run(cluster->io, listing_of(cluster));
         count_aside(cluster);
     }
 }
@@ -41,6 +70,21 @@ void forks_deinit(struct forks *forks)
 {
     data_copy_free(forks->copy);
     forks->copy = NULL;
+}
+
+bool forks_take_event(struct cluster *cluster, const struct io_event *event)
+{
+    if (event->kind != IO_EVENT_FILE || event->owner != &cluster->forks) {
+        return data_copy_take_event(cluster->forks.copy, event);
+    }
+    cluster->forks.is_listing = false;
+    count_aside(cluster);
+    return true;
+}
+
+bool forks_is_busy(const struct forks *forks)
+{
+    return forks->is_listing || data_copy_is_busy(forks->copy);
 }
 
 /* ── the copy ────────────────────────────────────────────────────────────────────────────────── */
@@ -66,6 +110,7 @@ static void copy_begin(struct cluster *cluster)
         }
     }
     data_aside_name(io_random(cluster->io), /* is_fork= */ true, forks->name);
+    forks->is_listing_outdated = true;
     forks->copy =
         data_copy_new(cluster->io, cluster->config->data_dir, cluster->shard->aof, forks->name);
     forks_step(cluster);
@@ -79,7 +124,7 @@ void forks_step(struct cluster *cluster)
         return;
     }
     if (status == 0) {
-        count_aside(cluster);
+        forks->aside++;
         for (uint32_t i = 0; i < cluster->consensus->count; i++) {
             cluster->consensus->replicas[i]->aside.is_complete = true;
         }
@@ -157,8 +202,8 @@ static bool leads_alone(const struct consensus *consensus, const struct replica 
 void forks_look(struct cluster *cluster)
 {
     struct consensus *consensus = cluster->consensus;
-    if (UNLIKELY(cluster->forks.aside > 0) && consensus->now_ms >= cluster->forks.count_ms) {
-        count_aside(cluster);
+    if (UNLIKELY(cluster->forks.aside > 0)) {
+        count_again(cluster);
     }
     for (uint32_t i = consensus->count; i-- > 0 && !cluster->begins_again;) { /* meta comes first */
         struct replica *replica = consensus->replicas[i];

@@ -18,6 +18,8 @@
  */
 #pragma once
 
+#include "base/buffer.h"
+#include "io/io.h"
 #include "storage/data_aside.h"
 
 #include <stdbool.h>
@@ -32,11 +34,18 @@ struct forks {
     uint64_t retry_ms;
     uint32_t aside;    /* folders of forks in the data directory ... */
     uint64_t count_ms; /* ... which are counted again then */
+    /* A worker lists the directory for that.  A copy that begins meanwhile outdates the list. */
+    struct io_file_op listing;
+    struct buffer names;
+    bool is_listing, is_listing_outdated;
     bool awaits_replacement;
 };
 
 void forks_start(struct cluster *cluster);
 void forks_deinit(struct forks *forks);
+/* Returns whether the event was the end of one of its file operations. */
+bool forks_take_event(struct cluster *cluster, const struct io_event *event);
+bool forks_is_busy(const struct forks *forks);
 /* A few times a second. */
 void forks_look(struct cluster *cluster);
 /* Once per iteration. */

@@ -107,6 +107,9 @@ static int64_t file_dispatch(struct io_file_op *op)
     case IO_MEMORY_RELEASE:
         mem_release();
         return 0;
+    case IO_CALL:
+        op->call(op->owner);
+        return 0;
     }
     UNREACHABLE();
 }

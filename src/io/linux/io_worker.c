@@ -1,11 +1,12 @@
 /*
- * io_worker.c — four lanes of worker threads and one list of what has ended.
+ * io_worker.c — five lanes of worker threads and one list of what has ended.
  *
  * Idea: the log lane carries the writes that acknowledgements wait for; the bulk lane carries
  * snapshots, one at a time and at a lower priority, so that a gigabyte of them never stands before
  * a log write.  The read lane carries values that clients wait for, as many at once as a disk needs
  * to be busy.  Snapshots that clients wait for have a bulk lane at the usual priority, because a
- * thread cannot raise its own again.
+ * thread cannot raise its own again.  Calls have a lane of their own, because their files may lie
+ * on another disk, which may hang.
  *
  * Threads start when there is work and nobody idle to do it, up to the lane's limit.
  *
@@ -57,6 +58,7 @@ struct io_workers {
     struct lane bulk;
     struct lane awaited_bulk;
     struct lane read;
+    struct lane calls;
     bool stopping;
     _Atomic(struct io_file_op *) done;
     void (*notify)(void *context);
@@ -90,6 +92,7 @@ struct io_workers *io_workers_new(void (*notify)(void *context), void *context)
     lane_init(&workers->bulk, workers, BULK_THREADS_MAX, BULK_NICE);
     lane_init(&workers->awaited_bulk, workers, BULK_THREADS_MAX, 0);
     lane_init(&workers->read, workers, READ_THREADS_MAX, 0);
+    lane_init(&workers->calls, workers, 1, 0);
     workers->notify = notify;
     workers->context = context;
     return workers;
@@ -104,6 +107,7 @@ void io_workers_free(struct io_workers *workers)
     lane_join(&workers->bulk);
     lane_join(&workers->awaited_bulk);
     lane_join(&workers->read);
+    lane_join(&workers->calls);
     (void)pthread_mutex_destroy(&workers->mutex);
     mem_free(workers);
 }
@@ -111,6 +115,9 @@ void io_workers_free(struct io_workers *workers)
 static struct lane *lane_of(struct io_workers *workers, const struct io_file_op *op)
 {
     bool is_awaited = (op->flags & IO_FILE_AWAITED) != 0;
+    if (op->kind == IO_CALL) {
+        return &workers->calls;
+    }
     if ((op->flags & IO_FILE_BULK) != 0) {
         return is_awaited ? &workers->awaited_bulk : &workers->bulk;
     }

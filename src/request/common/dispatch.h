@@ -144,9 +144,10 @@ struct dispatch {
     struct poison poison;
     struct request_queues queues;
     struct local_reads local_reads;
-    struct waiting_answer *waiting; /* owned list (admin_wait.c) */
-    struct flushing *flushings;     /* owned list (flush.c) */
-    struct deliveries *deliveries;  /* owned (deliveries.h); NULL until a pop needs them */
+    struct waiting_answer *waiting;   /* owned list (admin_wait.c) */
+    struct file_waiter *file_waiters; /* owned list (admin_files.c) */
+    struct flushing *flushings;       /* owned list (flush.c) */
+    struct deliveries *deliveries;    /* owned (deliveries.h); NULL until a pop needs them */
     struct redelivery redelivery;
     /* This owned table has the scripts that are not independent (independent.h), or is NULL. */
     uint64_t *strayed_scripts;

@@ -33,6 +33,7 @@ void front_deinit(struct dispatch *dispatch)
     rates_deinit(&dispatch->front->rates);
     poison_deinit(&dispatch->poison);
     waiting_free(dispatch);
+    admin_files_free(dispatch);
 }
 
 void front_pause(struct dispatch *dispatch, uint64_t until_ms, bool writes_only)

@@ -345,6 +345,17 @@ static void load_for_node(struct command_ctx *ctx)
     }
 }
 
+/* False: the command was answered with `error`, which is freed, or it waits. */
+static bool status_take(struct command_ctx *ctx, int status, struct buffer *error)
+{
+    if (status == HOST_AWAITS_FILES) {
+        ctx->wait = COMMAND_WAIT_FILES;
+    } else if (status < 0) {
+        error_reply(ctx, error);
+    }
+    return status >= 0;
+}
+
 void acl_load_command(struct command_ctx *ctx)
 {
     struct acl_users users;
@@ -353,8 +364,8 @@ void acl_load_command(struct command_ctx *ctx)
         load_for_node(ctx);
     } else if (ctx->argc != 2) {
         command_reply_arity(ctx->reply, ctx->command);
-    } else if (!ctx->host->users->load(ctx->host, &users, &error)) {
-        error_reply(ctx, &error);
+    } else if (!status_take(ctx, ctx->host->users->load(ctx->host, &users, &error), &error)) {
+        return;
     } else if (!command_has(ctx, FEATURE_USERS)) { /* each node still has its own */
         acl_adopt(ctx->host, &users);
         reply_ok(ctx->reply);
@@ -369,9 +380,12 @@ void acl_load_command(struct command_ctx *ctx)
 void acl_save_command(struct command_ctx *ctx)
 {
     struct buffer error = { 0 };
-    if (ctx->host->users->save(ctx->host, &error)) {
+    if (!status_take(ctx, ctx->host->users->save(ctx->host, &error), &error)) {
+        return;
+    }
+    if (ctx->host->users->is_marked(ctx->host)) {
         reply_ok(ctx->reply);
     } else {
-        error_reply(ctx, &error);
+        ctx->wait = COMMAND_WAIT_MARK;
     }
 }

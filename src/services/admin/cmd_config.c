@@ -72,17 +72,24 @@ void config_get_command(struct command_ctx *ctx)
     buffer_free(&matches);
 }
 
-/* False: it was answered. */
+/* False: the command was answered with `error`, or it waits.  Frees `error`. */
+static bool status_take(struct command_ctx *ctx, int status, struct buffer *error)
+{
+    if (status == HOST_AWAITS_FILES) {
+        ctx->wait = COMMAND_WAIT_FILES;
+    } else if (status < 0) {
+        buffer_append_byte(error, '\0');
+        reply_error(ctx->reply, error->data);
+    }
+    buffer_free(error);
+    return status >= 0;
+}
+
 static bool options_set(struct command_ctx *ctx, const struct slice *pairs, uint32_t count)
 {
     struct buffer error = { 0 };
-    bool is_set = count == 0 || ctx->host->options.set(ctx->host, pairs, count, &error) >= 0;
-    if (!is_set) {
-        buffer_append_byte(&error, '\0');
-        reply_error(ctx->reply, error.data);
-    }
-    buffer_free(&error);
-    return is_set;
+    return count == 0 ||
+           status_take(ctx, ctx->host->options.set(ctx->host, pairs, count, &error), &error);
 }
 
 /* Where notify-keyspace-events stands with a good value; 0: nowhere. */
@@ -213,13 +220,9 @@ void config_resetstat_command(struct command_ctx *ctx)
 void config_rewrite_command(struct command_ctx *ctx)
 {
     struct buffer error = { 0 };
-    if (ctx->host->options.rewrite(ctx->host->options.config, &error) < 0) {
-        buffer_append_byte(&error, '\0');
-        reply_error(ctx->reply, error.data);
-    } else {
+    if (status_take(ctx, ctx->host->options.rewrite(ctx->host, &error), &error)) {
         reply_ok(ctx->reply);
     }
-    buffer_free(&error);
 }
 
 /* Most names differ in their first letter. */

@@ -54,8 +54,8 @@ bool on_is_named(const struct command *command, uint32_t argc, const struct slic
 
 bool command_may_wait(const struct command *command, const struct slice *argv, uint32_t argc)
 {
-    return (command_within(command, argc, argv)->flags & (COMMAND_BLOCKING | COMMAND_PROPOSES)) !=
-               0 ||
+    uint32_t waiting = COMMAND_BLOCKING | COMMAND_PROPOSES | COMMAND_USES_FILES;
+    return (command_within(command, argc, argv)->flags & waiting) != 0 ||
            on_is_named(command, argc, argv);
 }
 

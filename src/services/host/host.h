@@ -32,7 +32,13 @@
 #include "services/host/host_cluster.h"
 #include "services/meter/meter.h"
 
+#include <errno.h>
+
 struct acl_users;
+
+/* A function that needs the operator's files may return this, having done nothing.  Its command
+ * then asks for COMMAND_WAIT_FILES. */
+enum { HOST_AWAITS_FILES = -EINPROGRESS };
 
 enum host_shutdown {
     HOST_SHUTDOWN_DEFAULT, /* as the configuration has it */
@@ -56,10 +62,10 @@ struct host_options {
     void (*get)(const struct config *config, uint32_t at, struct buffer *out);
     /* name, value, name, value ...: `count` slices, names known and given once.  All or nothing; on
      * error writes Redis's text ("ERR CONFIG SET failed (possibly related to argument 'x') - ...")
-     * into `error` and returns < 0. */
+     * into `error` and returns < 0.  With a tls- option it needs files. */
     int (*set)(struct host *host, const struct slice *pairs, uint32_t count, struct buffer *error);
-    /* < 0: `error` holds the reply's text. */
-    int (*rewrite)(struct config *config, struct buffer *error);
+    /* It needs files.  < 0: `error` holds the reply's text. */
+    int (*rewrite)(struct host *host, struct buffer *error);
 };
 
 /* Where its users are kept (node/host_users.c). */
@@ -69,9 +75,12 @@ struct host_users {
     enum host_change (*set)(struct host *host, const struct acl_users *users, struct buffer *error);
     /* Whether a node's edited file may replace the users (node/users_file.h). */
     bool (*yield_to)(struct host *host, struct slice text, struct slice mark);
-    /* Reads the users of this node's options; writes those in force to its aclfile. */
-    bool (*load)(struct host *host, struct acl_users *out, struct buffer *error);
-    bool (*save)(struct host *host, struct buffer *error);
+    /* Reads the users of this node's options; writes those in force to its aclfile.  Both need
+     * files.  < 0: `error` says why not. */
+    int (*load)(struct host *host, struct acl_users *out, struct buffer *error);
+    int (*save)(struct host *host, struct buffer *error);
+    /* The disk has the mark of the last load or save, or has refused it (node/users_file.h). */
+    bool (*is_marked)(struct host *host);
     /* Bits that nobody can predict. */
     uint64_t (*random)(struct host *host);
 };

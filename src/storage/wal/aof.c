@@ -18,7 +18,8 @@
  *   - with AOF_SYNC_ALWAYS no write goes to a segment while the one before it is not synced.
  *
  * There is no pause between two writes: it saves syncs, but its wake-ups cost more.  Batches go
- * through the page cache, because O_DIRECT gains nothing and costs 5 % under pipelines.
+ * through the page cache, because O_DIRECT gains nothing and costs 5 % under pipelines.  A batch
+ * waits for the sync before it, because appends take longer with two overlapping syncs.
  *
  * Read next: aof_segments.h (the files), aof_reader.c.
  */

@@ -221,9 +221,9 @@ static int fake_config_set(struct host *host, const struct slice *pairs, uint32_
     return 0;
 }
 
-static int fake_config_rewrite(struct config *config, struct buffer *error)
+static int fake_config_rewrite(struct host *host, struct buffer *error)
 {
-    if (config->can_rewrite) {
+    if (host->options.config->can_rewrite) {
         return 0;
     }
     buffer_append_text(error, "ERR The server is running without a config file");

@@ -198,30 +198,9 @@ static inline int64_t disk_rename(struct disk *disk, const struct io_file_op *op
     return 0;
 }
 
-static inline int64_t disk_execute(struct disk *disk, struct io_file_op *op)
+static inline int64_t disk_execute_on(struct disk *disk, struct disk_file *file,
+                                      struct io_file_op *op)
 {
-    if (disk->dead) {
-        return -EIO;
-    }
-    if (disk->fail_kind == (int)op->kind) {
-        if (disk->fail_skip == 0) {
-            disk->fail_kind = disk->fails_once ? -1 : disk->fail_kind;
-            return disk->fail_result;
-        }
-        disk->fail_skip -= 1;
-    }
-    disk->counts[op->kind] += 1;
-    struct disk_file *file = NULL;
-    if (op->kind == IO_FILE_CLOSE || op->kind == IO_FILE_READ || op->kind == IO_FILE_WRITE ||
-        op->kind == IO_FILE_SYNC || op->kind == IO_FILE_SIZE || op->kind == IO_FILE_TRUNCATE ||
-        op->kind == IO_FILE_ZERO || op->kind == IO_FILE_LOCK || op->kind == IO_FILE_BIRTH) {
-        if (op->file < 0 || op->file >= DISK_HANDLES_MAX || disk->handles[op->file] < 0) {
-            abort(); /* a closed handle: a bug of the code under test */
-        }
-        file = &disk->files[disk->handles[op->file]];
-    } else {
-        file = disk_find(disk, op->path);
-    }
     switch (op->kind) {
     case IO_FILE_OPEN:
         return disk_open(disk, op);
@@ -265,9 +244,37 @@ static inline int64_t disk_execute(struct disk *disk, struct io_file_op *op)
     case IO_FILE_MKDIR:
     case IO_FILE_SYNC_DIR:
     case IO_MEMORY_RELEASE:
+    case IO_CALL:
         return 0;
     }
     abort();
+}
+
+static inline int64_t disk_execute(struct disk *disk, struct io_file_op *op)
+{
+    if (disk->dead) {
+        return -EIO;
+    }
+    if (disk->fail_kind == (int)op->kind) {
+        if (disk->fail_skip == 0) {
+            disk->fail_kind = disk->fails_once ? -1 : disk->fail_kind;
+            return disk->fail_result;
+        }
+        disk->fail_skip -= 1;
+    }
+    disk->counts[op->kind] += 1;
+    struct disk_file *file = NULL;
+    if (op->kind == IO_FILE_CLOSE || op->kind == IO_FILE_READ || op->kind == IO_FILE_WRITE ||
+        op->kind == IO_FILE_SYNC || op->kind == IO_FILE_SIZE || op->kind == IO_FILE_TRUNCATE ||
+        op->kind == IO_FILE_ZERO || op->kind == IO_FILE_LOCK || op->kind == IO_FILE_BIRTH) {
+        if (op->file < 0 || op->file >= DISK_HANDLES_MAX || disk->handles[op->file] < 0) {
+            abort(); /* a closed handle: a bug of the code under test */
+        }
+        file = &disk->files[disk->handles[op->file]];
+    } else {
+        file = disk_find(disk, op->path);
+    }
+    return disk_execute_on(disk, file, op);
 }
 
 static inline int64_t disk_backend_run(struct io *io, struct io_file_op *op)

@@ -2,7 +2,8 @@
  * admin.c — commands that look at a node and not at keys. They run here, or with `ON node` and
  * `ON ALL` on other nodes.
  *
- * Read next: admin_wait.c (replies that come later), services/admin/on_nodes.h, answer/ask.h.
+ * Read next: admin_wait.c (replies that come later), admin_files.c, services/admin/on_nodes.h,
+ * answer/ask.h.
  */
 #include "request/exec/admin/admin.h"
 
@@ -10,10 +11,11 @@
 #include "base/assert.h"
 #include "config/config.h"
 #include "io/io.h"
+#include "request/exec/admin/admin_internal.h"
 #include "request/exec/forward/forward.h"
 #include "services/audit/audit.h"
 
-static struct command_ctx ctx_of(struct dispatch *dispatch, const struct request *request,
+struct command_ctx admin_context(struct dispatch *dispatch, const struct request *request,
                                  struct reply *reply)
 {
     return (struct command_ctx){
@@ -31,20 +33,23 @@ static struct command_ctx ctx_of(struct dispatch *dispatch, const struct request
     };
 }
 
-static void run_on_node(struct dispatch *dispatch, const struct request *request,
-                        struct command_ctx *ctx)
+void admin_execute(struct dispatch *dispatch, const struct request *request,
+                   struct command_ctx *ctx)
 {
     uint64_t start_ns = io_clock_ns(dispatch->io);
     request->command->run(ctx);
+    if (ctx->wait == COMMAND_WAIT_FILES) {
+        return; /* Its last run counts. */
+    }
     meter_one(dispatch->shard->meter, request->command, request->argv, request->argc, request->conn,
               dispatch->shard->now_ms, io_clock_ns(dispatch->io) - start_ns);
 }
 
 void admin_run_into(struct dispatch *dispatch, const struct request *request, struct reply *reply)
 {
-    struct command_ctx ctx = ctx_of(dispatch, request, reply);
+    struct command_ctx ctx = admin_context(dispatch, request, reply);
     ASSERT(!command_may_wait(request->command, request->argv, request->argc));
-    run_on_node(dispatch, request, &ctx);
+    admin_execute(dispatch, request, &ctx);
 }
 
 static enum outcome ask_leader(struct dispatch *dispatch, struct request *request)
@@ -57,12 +62,9 @@ static enum outcome ask_leader(struct dispatch *dispatch, struct request *reques
                                                : forward_request(dispatch, request);
 }
 
-/* Runs a command whose reply is being captured, since it may come later or from the leader. */
-static enum outcome run_captured(struct dispatch *dispatch, struct request *request,
-                                 struct command_ctx *ctx)
+enum outcome admin_conclude(struct dispatch *dispatch, struct request *request,
+                            struct command_ctx *ctx, uint32_t audit_id)
 {
-    uint32_t audit_id = on_audit(ctx);
-    run_on_node(dispatch, request, ctx);
     if (audit_id != 0 && ctx->reply->is_error) {
         audit_reply(dispatch->host, audit_id, ctx->reply);
     }
@@ -81,6 +83,22 @@ static enum outcome run_captured(struct dispatch *dispatch, struct request *requ
     return OUTCOME_DONE;
 }
 
+/* Runs a command whose reply is being captured, since it may come later or from the leader. */
+static enum outcome run_captured(struct dispatch *dispatch, struct request *request,
+                                 struct command_ctx *ctx)
+{
+    uint32_t audit_id = on_audit(ctx);
+    admin_execute(dispatch, request, ctx);
+    if (ctx->wait == COMMAND_WAIT_FILES) {
+        if (admin_files_keep(dispatch, request, ctx->caller, audit_id)) {
+            return OUTCOME_WAITING;
+        }
+        ctx->wait = COMMAND_WAIT_NONE;
+        reply_error(ctx->reply, "TRYAGAIN too many commands wait for this node's files");
+    }
+    return admin_conclude(dispatch, request, ctx, audit_id);
+}
+
 static void reject_captured(struct dispatch *dispatch, struct request *request)
 {
     request_note_rejected(dispatch, request);
@@ -91,7 +109,7 @@ static enum outcome run_on_nodes(struct dispatch *dispatch, struct request *requ
 {
     struct reply capture;
     capture_begin(dispatch, &capture);
-    struct command_ctx ctx = ctx_of(dispatch, request, &capture);
+    struct command_ctx ctx = admin_context(dispatch, request, &capture);
     struct on_plan plan;
     if (!on_plan(&ctx, &plan)) {
         reject_captured(dispatch, request);
@@ -119,12 +137,12 @@ enum outcome admin_run(struct dispatch *dispatch, struct request *request)
     if (command_may_wait(request->command, request->argv, request->argc)) {
         struct reply capture;
         capture_begin(dispatch, &capture);
-        struct command_ctx ctx = ctx_of(dispatch, request, &capture);
+        struct command_ctx ctx = admin_context(dispatch, request, &capture);
         return run_captured(dispatch, request, &ctx);
     }
     struct reply *reply = request_reply_begin(dispatch, request);
-    struct command_ctx ctx = ctx_of(dispatch, request, reply);
-    run_on_node(dispatch, request, &ctx);
+    struct command_ctx ctx = admin_context(dispatch, request, reply);
+    admin_execute(dispatch, request, &ctx);
     request_reply_end(dispatch, request, reply);
     return OUTCOME_DONE;
 }
@@ -141,7 +159,7 @@ void admin_run_asked(void *owner, const struct ask *ask)
     };
     struct reply capture;
     capture_begin(dispatch, &capture);
-    struct command_ctx ctx = ctx_of(dispatch, &request, &capture);
+    struct command_ctx ctx = admin_context(dispatch, &request, &capture);
     ctx.caller = ask->caller;
     dispatch->commands_processed++;
     if (!on_admits(&ctx)) {

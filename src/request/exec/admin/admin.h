@@ -15,6 +15,9 @@ void waiting_begin(struct dispatch *dispatch, struct request *request,
 /* When the first one is late; UINT64_MAX: none will be. */
 uint64_t waiting_deadline_ms(const struct dispatch *dispatch);
 void waiting_free(struct dispatch *dispatch);
+/* Runs the first command that waits for the operator's files again.  False: there is none. */
+bool admin_files_resume(struct dispatch *dispatch);
+void admin_files_free(struct dispatch *dispatch);
 /* Runs what another node asks: an ask_run_fn (answer/ask.h) whose owner is the dispatch. */
 void admin_run_asked(void *owner, const struct ask *ask);
 /* Answers SAVE, WAIT and the like whose condition has come true. */

@@ -227,6 +227,9 @@ static bool waiting_is_done(const struct dispatch *dispatch, struct waiting_answ
     if (waiting->wait == COMMAND_WAIT_RECOVER) {
         return dispatch->host->control->is_recovered(dispatch->host->cluster);
     }
+    if (waiting->wait == COMMAND_WAIT_MARK) {
+        return dispatch->host->users->is_marked(dispatch->host);
+    }
     if (waiting->wait == COMMAND_WAIT_SCRUB) {
         return scrub_is_done(dispatch->scrub, waiting->round);
     }

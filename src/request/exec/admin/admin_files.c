@@ -1,0 +1,85 @@
+/*
+ * admin_files.c — commands that wait for the operator's files (COMMAND_WAIT_FILES).
+ *
+ * They stand in a queue.  Only the first has a job on the worker, and it runs again when that has
+ * ended (node/file_job.h).
+ */
+#include "request/exec/admin/admin.h"
+
+#include "base/mem.h"
+#include "request/exec/admin/admin_internal.h"
+#include "request/exec/forward/forward.h"
+
+struct file_waiter {
+    struct file_waiter *next;
+    struct request *request; /* owned */
+    /* These owned strings name the caller of a command with ON.  Otherwise they are NULL. */
+    char *user, *address;
+    uint32_t audit_id;
+};
+
+bool admin_files_keep(struct dispatch *dispatch, struct request *request,
+                      const struct command_caller *caller, uint32_t audit_id)
+{
+    struct file_waiter **last = &dispatch->file_waiters;
+    for (uint32_t count = 1; *last != NULL; last = &(*last)->next) {
+        if (count++ == FILE_WAITERS_MAX) {
+            return false;
+        }
+    }
+    (void)request_asker(request);
+    struct file_waiter *waiter = *last = mem_alloc(sizeof(*waiter));
+    *waiter = (struct file_waiter){ .request = request_copy(request), .audit_id = audit_id };
+    if (caller != NULL) {
+        waiter->user = mem_string(caller->user);
+        waiter->address = mem_string(caller->address);
+    }
+    if (request->conn != NULL) {
+        conn_await_answers(request->conn);
+    }
+    return true;
+}
+
+static void remove_first(struct dispatch *dispatch)
+{
+    struct file_waiter *waiter = dispatch->file_waiters;
+    dispatch->file_waiters = waiter->next;
+    request_free(waiter->request);
+    mem_free(waiter->user);
+    mem_free(waiter->address);
+    mem_free(waiter);
+}
+
+bool admin_files_resume(struct dispatch *dispatch)
+{
+    struct file_waiter *waiter = dispatch->file_waiters;
+    if (waiter == NULL) {
+        return false;
+    }
+    struct request request = *waiter->request;
+    struct reply capture;
+    capture_begin(dispatch, &capture);
+    struct command_ctx ctx = admin_context(dispatch, &request, &capture);
+    struct command_caller caller;
+    if (waiter->user != NULL) {
+        caller = (struct command_caller){ slice_from(waiter->user), slice_from(waiter->address) };
+        ctx.caller = &caller;
+    }
+    admin_execute(dispatch, &request, &ctx);
+    if (ctx.wait != COMMAND_WAIT_FILES) {
+        if (admin_conclude(dispatch, &request, &ctx, waiter->audit_id) == OUTCOME_REPLAN) {
+            forward_pass_on(dispatch, &request);
+        }
+        remove_first(dispatch);
+    }
+    arena_reset(&dispatch->arena);
+    return true;
+}
+
+void admin_files_free(struct dispatch *dispatch)
+{
+    while (dispatch->file_waiters != NULL) {
+        answer_drop(&dispatch->file_waiters->request->asker);
+        remove_first(dispatch);
+    }
+}
