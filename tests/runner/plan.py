@@ -154,7 +154,8 @@ FIRST_LIVES = {
     # 20016: one bundle of an unordered pipeline writes a key twice.
     # 20361: a node with an old list of members leads.
     # 20718: a node without a replica hears of a new group's leader before the split.
-    "cluster_sim": ["501 15", *names("1538 2357 20016 20361 20718", "", " 1")],
+    # 971200: one voter's snapshots fail, and another voter crashes.
+    "cluster_sim": ["501 15", *names("1538 2357 20016 20361 20718 971200", "", " 1")],
     # The node refuses writes and takes them again, and crashes before its clients hear of either.
     "crash_sim": ["501 20", *names("971049 971677", "", " 1")],
     # 31456, 41930: a GET and an MGET are sent again.  20738: a GET before a script is not.
