@@ -236,8 +236,8 @@ static bool is_of_fault(const struct sim_search *search, struct slice error)
     return is_known && !search->is_at_rest;
 }
 
-/* That refuses writes, and no search.  A bad disk that fails the snapshots of a tier counts as full,
- * also to a leader that lacks a majority without it. */
+/* That refuses writes, and no search.  A bad disk that fails the snapshots of a tier counts as
+ * full, also to a leader that lacks a majority without it. */
 static bool is_of_full_disk(const struct sim_search *search, struct slice error)
 {
     const struct sim *sim = search->sim;
