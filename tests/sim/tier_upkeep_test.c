@@ -180,6 +180,35 @@ TEST(writes_go_on_while_the_room_is_lowered)
     check_writes_go_on(TIERED(7, 3, "maxmemory", "2gb"), "maxmemory");
 }
 
+/* A follower that catches up fills 9/8 of its room, and a rolling restart then makes it lead. */
+TEST(writes_go_on_at_a_new_leader_whose_room_is_full)
+{
+    enum { ITEMS = 4096 };
+    struct several nodes = TIERED(8, 3, "partitions", "64");
+    struct machine *next = nodes.first;
+    char failover[32];
+    items_put(nodes.leader, 0, ITEMS, 0);
+    wait_ms(&nodes, 100);
+    sim_world_options(nodes.world)->disk_min_ns = 5 * (uint64_t)MS;
+    uint64_t full = values_on(next).unsaved_bytes;
+    uint64_t room = full / 9 * 8;
+    set_room(next, room);
+    (void)snprintf(failover, sizeof(failover), "FAILOVER %s", next->config.node_id);
+    begin_saying(nodes.leader, failover);
+    for (uint32_t ms = 0; ms < 1000 && !replica_is_leader(replica_on(&nodes, next)); ms++) {
+        wait_ms(&nodes, 1);
+    }
+    uint64_t unsaved = values_on(next).unsaved_bytes;
+    CHECK(replica_is_leader(replica_on(&nodes, next)) && unsaved > room);
+    for (uint32_t end = ITEMS; end < 2 * ITEMS; end += ITEMS_AT_ONCE) {
+        uint64_t before = unsaved;
+        unsaved = items_put_watching(next, end, end + ITEMS_AT_ONCE, 0, next);
+        CHECK(unsaved <= full && before < unsaved + room / 16); /* That is four files at most. */
+    }
+    CHECK(unsaved <= room / 8 * 7 + 2 * ITEMS_AT_ONCE * ITEM_BYTES);
+    end_well(&nodes);
+}
+
 /* ── backups ─────────────────────────────────────────────────────────────────────────────────── */
 
 TEST(a_backup_holds_no_value_in_memory_if_descriptors_are_spare)

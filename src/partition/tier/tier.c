@@ -248,6 +248,18 @@ static uint64_t excused_of(const struct tier *tier)
                  6 * eighth_of(tier));
 }
 
+/* Otherwise all writes would stand still until a new leader has saved a quarter of its room. */
+static void note_leading(struct tier *tier, uint64_t unsaved)
+{
+    uint32_t leaders_count = tier->shard->consensus->leaders_count;
+    if (!tier->wants_file || MUTANT(MUT_NEW_LEADER_SAVES_FIRST)) {
+        tier->surplus_bytes = 0;
+    } else if (leaders_count > tier->leaders_count) {
+        tier->surplus_bytes = minus(unsaved, 7 * eighth_of(tier));
+    }
+    tier->leaders_count = leaders_count;
+}
+
 /* True: writes have waited, and need not any more. */
 static bool judge(struct tier *tier)
 {
@@ -263,7 +275,9 @@ static bool judge(struct tier *tier)
         tier->inherited_bytes = excused_of(tier) > 0 ? min_u64(tier->inherited_bytes, unsaved) : 0;
     }
     unsaved = minus(unsaved, excused_of(tier));
-    tier->is_behind = unsaved + ahead * (100 - tier->saving_percent) > 7 * eighth &&
+    note_leading(tier, unsaved);
+    uint64_t mark = 7 * eighth + tier->surplus_bytes;
+    tier->is_behind = unsaved + ahead * (100 - tier->saving_percent) > mark &&
                       !MUTANT(MUT_WRITES_OUTRUN_SNAPSHOTS);
     tier->is_stuck = tier->is_on && failing > 6 * eighth;
     /* A log that is full has room for little more than the deletions that end this. */
@@ -461,6 +475,7 @@ void tier_note_saved(struct tier *tier, uint32_t partition, int error)
     tier->disk_retry_ms = error == 0 || has_bad_value ? 0 : retry_ms;
     if (error == 0 && !MUTANT(MUT_ROOM_NEVER_DROPS)) {
         tier->inherited_bytes = minus(tier->inherited_bytes, tier->saving_bytes / 2);
+        tier->surplus_bytes = minus(tier->surplus_bytes, tier->saving_bytes / 2);
     }
     tier->saving_bytes = 0;
     tier->is_count_due = true;

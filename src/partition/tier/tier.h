@@ -22,6 +22,9 @@
  * The last two marks then begin at that level, and sink by half of what each snapshot saves.  The
  * other half is for new writes, up to an eighth of the room for each snapshot.
  *
+ * A follower that has caught up may be at 9/8 when it becomes a leader.  The mark for its writes
+ * then begins at that level too, and sinks in the same way.
+ *
  * Where snapshots fail, writes are refused as on a full disk instead.
  *
  * A member that cannot read a value fetches the whole partition from its peers.  Without peers the
@@ -69,6 +72,9 @@ struct tier {
     uint64_t room_bytes;
     /* So many unsaved bytes count as 3/4 of a room that was lowered; 0: they fit into it. */
     uint64_t inherited_bytes;
+    /* So far above 7/8 writes go on, because the node had those bytes when it began to lead. */
+    uint64_t surplus_bytes;
+    uint32_t leaders_count; /* of the consensus, in the last turn */
     uint64_t loads;
     struct file_failure {
         uint64_t retry_ms;   /* no snapshot before; 0: the last one was good */
