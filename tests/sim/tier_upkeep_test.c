@@ -180,8 +180,9 @@ TEST(writes_go_on_while_the_room_is_lowered)
     check_writes_go_on(TIERED(7, 3, "maxmemory", "2gb"), "maxmemory");
 }
 
-/* A follower that catches up fills 9/8 of its room, and a rolling restart then makes it lead. */
-TEST(writes_go_on_at_a_new_leader_whose_room_is_full)
+/* A follower that catches up fills 9/8 of its room, and a rolling restart then makes it lead.  Its
+ * start may have left it so many more eighths that do not count. */
+static void check_new_leader(uint64_t excused_eighths)
 {
     enum { ITEMS = 4096 };
     struct several nodes = TIERED(8, 3, "partitions", "64");
@@ -191,8 +192,9 @@ TEST(writes_go_on_at_a_new_leader_whose_room_is_full)
     wait_ms(&nodes, 100);
     sim_world_options(nodes.world)->disk_min_ns = 5 * (uint64_t)MS;
     uint64_t full = values_on(next).unsaved_bytes;
-    uint64_t room = full / 9 * 8;
+    uint64_t room = full / (9 + excused_eighths) * 8;
     set_room(next, room);
+    tier_on(next)->inherited_bytes = room / 8 * (6 + excused_eighths);
     (void)snprintf(failover, sizeof(failover), "FAILOVER %s", next->config.node_id);
     begin_saying(nodes.leader, failover);
     for (uint32_t ms = 0; ms < 1000 && !replica_is_leader(replica_on(&nodes, next)); ms++) {
@@ -207,6 +209,12 @@ TEST(writes_go_on_at_a_new_leader_whose_room_is_full)
     }
     CHECK(unsaved <= room / 8 * 7 + 2 * ITEMS_AT_ONCE * ITEM_BYTES);
     end_well(&nodes);
+}
+
+TEST(writes_go_on_at_a_new_leader_whose_room_is_full)
+{
+    check_new_leader(0);
+    check_new_leader(2);
 }
 
 /* ── backups ─────────────────────────────────────────────────────────────────────────────────── */

@@ -96,6 +96,7 @@ void tier_configure(struct tier *tier, bool is_on, uint64_t memory_limit)
     if (is_on && (!tier->is_on || memory_limit < tier->memory_limit) &&
         !MUTANT(MUT_ROOM_DROPS_AT_ONCE)) {
         tier->inherited_bytes = ROOM_ANY; /* until the values are counted */
+        tier->surplus_bytes = 0;
     }
     tier->is_count_due |= is_on != tier->is_on;
     tier->is_on = is_on;
@@ -255,7 +256,7 @@ static void note_leading(struct tier *tier, uint64_t unsaved)
     if (!tier->wants_file || MUTANT(MUT_NEW_LEADER_SAVES_FIRST)) {
         tier->surplus_bytes = 0;
     } else if (leaders_count > tier->leaders_count) {
-        tier->surplus_bytes = minus(unsaved, 7 * eighth_of(tier));
+        tier->surplus_bytes = min_u64(minus(unsaved, 7 * eighth_of(tier)), 3 * eighth_of(tier));
     }
     tier->leaders_count = leaders_count;
 }
@@ -474,8 +475,9 @@ void tier_note_saved(struct tier *tier, uint32_t partition, int error)
     };
     tier->disk_retry_ms = error == 0 || has_bad_value ? 0 : retry_ms;
     if (error == 0 && !MUTANT(MUT_ROOM_NEVER_DROPS)) {
-        tier->inherited_bytes = minus(tier->inherited_bytes, tier->saving_bytes / 2);
-        tier->surplus_bytes = minus(tier->surplus_bytes, tier->saving_bytes / 2);
+        /* Only one of the two sinks, or nothing would be left for new writes. */
+        uint64_t *excess = tier->surplus_bytes > 0 ? &tier->surplus_bytes : &tier->inherited_bytes;
+        *excess = minus(*excess, tier->saving_bytes / 2);
     }
     tier->saving_bytes = 0;
     tier->is_count_due = true;
