@@ -191,6 +191,11 @@ static bool compare(struct update *update)
         !compare_entries(update)) {
         return false;
     }
+    /* An earlier state has replaced the stream.  XDEL of the later entries would set that id. */
+    if (stream_id_is_zero(head.max_deleted) && update->deleted.size > 0 &&
+        stream_id_compare(head.last, update->head.last) < 0) {
+        return false;
+    }
     struct tree_diff diff;
     struct tree_difference row;
     tree_diff_begin(&diff, &update->before->members, &update->after->members);
