@@ -138,17 +138,6 @@ void meta_file_write_soon(struct cluster *cluster)
     meta_file_tick(cluster);
 }
 
-uint64_t meta_file_amend_list(struct cluster *cluster)
-{
-    struct meta_file *file = &cluster->meta_file;
-    if (!MUTANT(MUT_LIST_PASSES_MARK)) {
-        /* A write that is under way may have the list alone, so it is not to count. */
-        file->writing = file->written;
-    }
-    meta_file_write_soon(cluster);
-    return file->stamped.serial;
-}
-
 bool meta_file_take_event(struct cluster *cluster, const struct io_event *event)
 {
     struct meta_file *file = &cluster->meta_file;

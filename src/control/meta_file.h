@@ -46,9 +46,6 @@ void meta_file_start(struct cluster *cluster);
 MUST_USE int meta_file_write(struct cluster *cluster);
 /* Has a worker write the node's present state, again and again if that fails. */
 void meta_file_write_soon(struct cluster *cluster);
-/* Does the same for a change that belongs to the list of this iteration, so that the list counts as
- * written only together with it.  Returns the change's serial number. */
-uint64_t meta_file_amend_list(struct cluster *cluster);
 /* The disk has the state with this serial number, or refuses the file at present. */
 static inline bool meta_file_has_tried(const struct meta_file *file, uint64_t serial)
 {

@@ -199,7 +199,6 @@ struct command_ctx {
         COMMAND_WAIT_WRITES,   /* CLIENT PAUSE ... ON: answered when no write is under way */
         COMMAND_WAIT_FILES, /* CONFIG REWRITE ...: nothing was done; it runs again when a worker has
                                read or written its files */
-        COMMAND_WAIT_MARK,  /* ACL SAVE: answered when host->users->is_marked */
     } wait;
     struct {
         uint32_t argc;

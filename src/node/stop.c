@@ -226,7 +226,7 @@ bool stop_is_complete(struct node *node)
         return !may_be_needed(node, waited_ms) && is_free && !server_has_gaps(node->server) &&
                !block_has_waiters(node->dispatch.block) && redeliver_may_stop(&node->dispatch) &&
                changes_may_stop(node->dispatch.changes) && node->dispatch.file_waiters == NULL &&
-               users_file_is_marked(node) &&
+               node->dispatch.file_answers == NULL &&
                (waited_ms < STOP_READERS_MS ? server_stats(node->server)->clients
                                             : server_unanswered_writers(node->server)) == 0;
     }

@@ -34,10 +34,10 @@ void users_file_mark(struct node *node, struct slice text)
     if (node->loading != NULL) {
         return;
     }
-    /* A start has no command that could wait instead, and a single node may report no epoch. */
-    bool must_block = is_start || cluster->members.count == 1;
-    if (!must_block || meta_file_write(cluster) < 0) {
-        node->users_file.mark_serial = meta_file_amend_list(cluster);
+    /* A start has no command that could wait instead. */
+    if (!is_start || meta_file_write(cluster) < 0) {
+        meta_file_write_soon(cluster);
+        node->users_file.mark_serial = cluster->meta_file.stamped.serial;
     }
 }
 

@@ -8,8 +8,7 @@
  * missed changes while it was down.
  *
  * An operator may edit the file and restart the node as soon as ACL LOAD or ACL SAVE is answered.
- * So both wait until the mark is on disk.  ACL LOAD waits for it as for the users themselves, which
- * is half of `request-timeout` at most.  A mark that is lost only keeps an edit from being loaded.
+ * So both wait until the mark is on disk (request/exec/admin/admin_files.c).
  *
  * `user` lines of the configuration file count as an ACL file.
  */

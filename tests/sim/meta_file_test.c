@@ -127,6 +127,12 @@ TEST(a_load_or_save_of_users_is_answered_when_its_mark_is_on_disk)
         acl_file_write(path, "annabel"); /* This load changes no user. */
         CHECK(begins(ASK(machine, "ACL", "LOAD"), "+OK"));
         check_marked(machine, &digest);
+        /* The leader waits for no disk that is as slow as this. */
+        CHECK(begins(ASK(machine, "CONFIG", "SET", "request-timeout", "400", "ON", "ALL"), "*6"));
+        CHECK(begins(ASK(machine, "FAULT", "DISK", "DELAY", "60"), "+OK"));
+        acl_file_write(path, "clara");
+        CHECK(begins(ASK(machine, "ACL", "LOAD"), "+OK"));
+        check_marked(machine, &digest);
         many_free(many);
         CHECK_EQ(unlink(path), 0);
     }

@@ -146,6 +146,7 @@ struct dispatch {
     struct local_reads local_reads;
     struct waiting_answer *waiting;   /* owned list (admin_wait.c) */
     struct file_waiter *file_waiters; /* owned list (admin_files.c) */
+    struct file_answer *file_answers; /* likewise */
     struct flushing *flushings;       /* owned list (flush.c) */
     struct deliveries *deliveries;    /* owned (deliveries.h); NULL until a pop needs them */
     struct redelivery redelivery;

@@ -380,12 +380,7 @@ void acl_load_command(struct command_ctx *ctx)
 void acl_save_command(struct command_ctx *ctx)
 {
     struct buffer error = { 0 };
-    if (!status_take(ctx, ctx->host->users->save(ctx->host, &error), &error)) {
-        return;
-    }
-    if (ctx->host->users->is_marked(ctx->host)) {
+    if (status_take(ctx, ctx->host->users->save(ctx->host, &error), &error)) {
         reply_ok(ctx->reply);
-    } else {
-        ctx->wait = COMMAND_WAIT_MARK;
     }
 }

@@ -2,13 +2,17 @@
  * admin_files.c — commands that wait for the operator's files (COMMAND_WAIT_FILES).
  *
  * They stand in a queue.  Only the first has a job on the worker, and it runs again when that has
- * ended (node/file_job.h).
+ * ended (node/file_job.h).  The answer of ACL LOAD or ACL SAVE then also waits until the disk has
+ * the file's mark (node/users_file.h).
  */
 #include "request/exec/admin/admin.h"
 
+#include "base/list.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "request/exec/admin/admin_internal.h"
 #include "request/exec/forward/forward.h"
+#include "services/host/host.h"
 
 struct file_waiter {
     struct file_waiter *next;
@@ -17,6 +21,62 @@ struct file_waiter {
     char *user, *address;
     uint32_t audit_id;
 };
+
+/* Whoever has its taker owns it, until the answer has come.  Then dispatch->file_answers does. */
+struct file_answer {
+    struct answer_taker taker;
+    struct file_answer *next;
+    struct dispatch *dispatch;
+    const struct command *command;
+    struct asker asker;
+    struct buffer resp;
+};
+
+/* ── answers that wait for the mark ──────────────────────────────────────────────────────────── */
+
+static void file_answer_free(struct file_answer *answer)
+{
+    buffer_free(&answer->resp);
+    mem_free(answer);
+}
+
+static void take_answer(struct answer_taker *taker, struct slice resp)
+{
+    struct file_answer *answer = OWNER_OF(taker, struct file_answer, taker);
+    if (resp.size == 0) {
+        answer_drop(&answer->asker);
+        file_answer_free(answer);
+        return;
+    }
+    buffer_append_slice(&answer->resp, resp);
+    answer->next = answer->dispatch->file_answers;
+    answer->dispatch->file_answers = answer;
+}
+
+/* The answer may come from the leader, who knows nothing of this node's mark. */
+static void intercept_answer(struct dispatch *dispatch, struct request *request)
+{
+    struct file_answer *answer = mem_alloc(sizeof(*answer));
+    *answer = (struct file_answer){ .taker = { .take = take_answer, .conn = request->conn },
+                                    .dispatch = dispatch,
+                                    .command = request->command,
+                                    .asker = request->asker };
+    request->asker = (struct asker){ .kind = ASKER_TAKER, .taker = &answer->taker };
+}
+
+void admin_files_answer(struct dispatch *dispatch)
+{
+    while (dispatch->file_answers != NULL &&
+           (dispatch->host->users->is_marked(dispatch->host) || MUTANT(MUT_ANSWER_PASSES_MARK))) {
+        struct file_answer *answer = dispatch->file_answers;
+        dispatch->file_answers = answer->next;
+        answer_replay(&dispatch->shard->answers, &answer->asker, answer->command,
+                      buffer_slice(&answer->resp), /* version= */ 0);
+        file_answer_free(answer);
+    }
+}
+
+/* ── the queue ───────────────────────────────────────────────────────────────────────────────── */
 
 bool admin_files_keep(struct dispatch *dispatch, struct request *request,
                       const struct command_caller *caller, uint32_t audit_id)
@@ -67,6 +127,9 @@ bool admin_files_resume(struct dispatch *dispatch)
     }
     admin_execute(dispatch, &request, &ctx);
     if (ctx.wait != COMMAND_WAIT_FILES) {
+        if (command_container(request.command)->id == COMMAND_ID_acl) {
+            intercept_answer(dispatch, &request);
+        }
         if (admin_conclude(dispatch, &request, &ctx, waiter->audit_id) == OUTCOME_REPLAN) {
             forward_pass_on(dispatch, &request);
         }
@@ -81,5 +144,11 @@ void admin_files_free(struct dispatch *dispatch)
     while (dispatch->file_waiters != NULL) {
         answer_drop(&dispatch->file_waiters->request->asker);
         remove_first(dispatch);
+    }
+    while (dispatch->file_answers != NULL) {
+        struct file_answer *answer = dispatch->file_answers;
+        dispatch->file_answers = answer->next;
+        answer_drop(&answer->asker);
+        file_answer_free(answer);
     }
 }

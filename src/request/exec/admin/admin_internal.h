@@ -1,5 +1,5 @@
 /*
- * admin_internal.h — the steps of an admin command, for admin_files.c, which runs one again.
+ * admin_internal.h — what admin_files.c shares with the other files of its folder.
  */
 #pragma once
 
@@ -16,3 +16,5 @@ enum outcome admin_conclude(struct dispatch *dispatch, struct request *request,
 /* Queues a command that has asked for COMMAND_WAIT_FILES.  False: too many wait already. */
 MUST_USE bool admin_files_keep(struct dispatch *dispatch, struct request *request,
                                const struct command_caller *caller, uint32_t audit_id);
+/* Gives the answers that have waited for the mark of the ACL file, if that is on disk. */
+void admin_files_answer(struct dispatch *dispatch);

@@ -11,6 +11,7 @@
 #include "repair/scrub/scrub.h"
 #include "replication/leader_hints.h"
 #include "replication/wait_replicas.h"
+#include "request/exec/admin/admin_internal.h"
 #include "services/host/host.h"
 
 /* SAVE, WAITAOF, WAIT, CLUSTER DRAIN ...: an answer that waits for the disk, or for other nodes. */
@@ -227,9 +228,6 @@ static bool waiting_is_done(const struct dispatch *dispatch, struct waiting_answ
     if (waiting->wait == COMMAND_WAIT_RECOVER) {
         return dispatch->host->control->is_recovered(dispatch->host->cluster);
     }
-    if (waiting->wait == COMMAND_WAIT_MARK) {
-        return dispatch->host->users->is_marked(dispatch->host);
-    }
     if (waiting->wait == COMMAND_WAIT_SCRUB) {
         return scrub_is_done(dispatch->scrub, waiting->round);
     }
@@ -248,6 +246,9 @@ void admin_answer_waiting(struct dispatch *dispatch)
         answer_waiting(dispatch, waiting, done);
         *at = waiting->next;
         mem_free(waiting);
+    }
+    if (UNLIKELY(dispatch->file_answers != NULL)) {
+        admin_files_answer(dispatch);
     }
 }
 
