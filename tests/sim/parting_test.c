@@ -208,6 +208,51 @@ TEST(a_short_cut_returns_a_job_only_if_a_claim_may_have_failed)
     CHECK_EQ(returned_after_cut(CLAIM_SERVED, /* is_at_leader= */ false), 0);
 }
 
+enum mishap { MISHAP_NONE, MISHAP_CRASH, MISHAP_CUT };
+
+/* The worker's node leads the queue, so its probes are prompt.  Only the claim is slow. */
+static int64_t returned_after_slow_claim(bool is_slow, enum mishap mishap)
+{
+    static const char *const options[] = { "groups", "4", "redeliver", "{k}q", NULL };
+    struct scene scene = { .nodes = several_with(1, 3, options) };
+    struct machine *at = scene.nodes.leader;
+    const struct shard *shard = &at->minidb->shard;
+    char key[] = "claims-a", claim[32];
+    while (
+        key[7] < 'z' &&
+        consensus_replica(shard->consensus, keyspace_partition(&shard->keyspace, slice_from(key)))
+                ->leader != scene.nodes.first->minidb->shard.consensus->options.node) {
+        key[7]++;
+    }
+    (void)snprintf(claim, sizeof(claim), "INCR %s\r\n", key);
+    struct sim_client *other = client_at(&scene, at, "PING\r\n");
+    (void)client_at(&scene, at, "RPUSH {k}q job\r\nBRPOP {k}q 1\r\n");
+    sim_net_block(scene.nodes.world, at->node, scene.nodes.first->node, is_slow);
+    say(other, claim);
+    CHECK_EQ(hear(&scene, other, 700)[0], is_slow ? '\0' : ':');
+    if (mishap == MISHAP_CRASH) {
+        sim_node_crash(at->node, /* power_loss= */ false);
+        stop(at);
+        start(at);
+    } else if (mishap == MISHAP_CUT) {
+        cut_off(&scene.nodes, at);
+        run_ms(&scene, 6000);
+    }
+    sim_net_heal(scene.nodes.world);
+    run_ms(&scene, 2 * (uint64_t)BACK_MS);
+    int64_t count = count_of(&scene, "LLEN {k}q\r\n");
+    scene_free(&scene);
+    return count;
+}
+
+TEST(a_claim_that_waits_for_another_group_keeps_its_pop_unsettled)
+{
+    CHECK_EQ(returned_after_slow_claim(/* is_slow= */ true, MISHAP_CRASH), 1);
+    CHECK_EQ(returned_after_slow_claim(/* is_slow= */ true, MISHAP_CUT), 1);
+    CHECK_EQ(returned_after_slow_claim(/* is_slow= */ true, MISHAP_NONE), 0);
+    CHECK_EQ(returned_after_slow_claim(/* is_slow= */ false, MISHAP_CRASH), 0);
+}
+
 TEST(an_abandoned_first_transaction_may_be_a_claim_and_a_pop_is_none)
 {
     for (uint32_t claims = 0; claims < 2; claims++) {

@@ -170,6 +170,8 @@ struct conn {
     size_t output_room; /* unsent output at which no further request runs; stays during a pass */
 
     struct conn_receipts *receipts; /* owned (receipt.c); NULL: none was asked for yet */
+    /* That look has first found an answer below these tickets missing (server_look_at_owed). */
+    uint64_t owed_tickets, owed_look;
 
     /* the window (conn_window.c) */
     size_t reserved_bytes;               /* by the slots */

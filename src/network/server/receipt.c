@@ -202,6 +202,24 @@ void server_collect_receipts(struct server *server)
     }
 }
 
+uint64_t server_look_at_owed(struct server *server, uint64_t look)
+{
+    uint64_t ages = 0;
+    for (struct conn *conn = NULL;
+         server_owes_answers(server) && (conn = server_next_conn(server, conn)) != NULL;) {
+        if (conn->info.owed == 0 || conn->info.waiter != NULL) {
+            continue;
+        }
+        if (!conn_awaits(conn, conn->owed_tickets)) {
+            conn->owed_tickets = conn_tickets(conn);
+            conn->owed_look = look;
+        }
+        uint64_t age = look - conn->owed_look;
+        ages |= age < 64 ? UINT64_C(1) << age : 0;
+    }
+    return ages;
+}
+
 /* ── for the connection ──────────────────────────────────────────────────────────────────────── */
 
 void receipts_answer(struct conn *conn, uint64_t ticket, const struct reply *reply, bool is_silent)

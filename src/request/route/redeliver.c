@@ -13,6 +13,7 @@
 #include "command/calls.h"
 #include "io/log.h"
 #include "network/protocol/reply_check.h"
+#include "network/server/receipt.h"
 #include "request/common/deliveries.h"
 #include "request/exec/forward/forward.h"
 #include "request/route/route.h"
@@ -31,7 +32,13 @@ enum {
 
 /* A PROBE renews the first of its records, and then becomes their SETTLE. */
 enum verb { SETTLE, RENEW, RETURN, PROBE };
-enum errand_state { ERRAND_DUE, ERRAND_UNDER_WAY, ERRAND_IN_DOUBT, ERRAND_OVER };
+enum errand_state {
+    ERRAND_DUE,
+    ERRAND_UNDER_WAY,
+    ERRAND_BETWEEN_PROBES,
+    ERRAND_IN_DOUBT,
+    ERRAND_OVER
+};
 
 /* One REDELIVER for one partition. */
 struct redeliver_errand {
@@ -47,6 +54,9 @@ struct redeliver_errand {
     /* A probe is late after `prompt_ms`.  A late one is in doubt until `verdict_ms`, so that the
      * requests that have waited with it end too.  `given_up` is that of its arrivals. */
     uint64_t prompt_ms, verdict_ms, given_up;
+    /* A claim may have come since this time.  At the last look, one may have been unanswered. */
+    uint64_t popped_ms;
+    bool awaits_claim;
     size_t key_size;
     char names[]; /* `count` keys of records; for RETURN then the key that was popped */
 };
@@ -95,15 +105,20 @@ static void pace_measure(const struct redeliver_errand *errand)
     }
 }
 
-/* If this node has stood still since the pops, no answer is prompt enough. */
-static uint64_t probe_deadline_ms(const struct redeliver_errand *probe, const struct arrivals *pops)
+/* Returns how long a prompt answer may take. */
+static uint64_t probe_patience_ms(const struct redeliver_errand *probe)
 {
-    if (probe->since_ms > pops->since_ms + STANDSTILL_MS) {
-        return 0;
-    }
     uint64_t more_ms =
         probe->dispatch->shard->consensus->timing.slack_ms + 2 * pace_of(probe)->usual_ms;
-    return probe->since_ms + REDELIVER_GRACE_MS + (MUTANT(MUT_SLOW_PROBE_LATE) ? 0 : more_ms);
+    return REDELIVER_GRACE_MS + (MUTANT(MUT_SLOW_PROBE_LATE) ? 0 : more_ms);
+}
+
+/* If this node has stood still since the pops, no answer is prompt enough. */
+static uint64_t probe_deadline_ms(const struct redeliver_errand *probe)
+{
+    return probe->since_ms > probe->popped_ms + STANDSTILL_MS
+               ? 0
+               : probe->since_ms + probe_patience_ms(probe);
 }
 
 static void probe_pass(struct redeliver_errand *probe)
@@ -116,12 +131,37 @@ static void probe_pass(struct redeliver_errand *probe)
 static void probe_answer(struct redeliver_errand *probe)
 {
     uint64_t now_ms = probe->dispatch->shard->timer_ms;
-    if (now_ms <= probe->prompt_ms && !MUTANT(MUT_EVERY_PROBE_LATE)) {
-        probe_pass(probe);
-        probe->dispatch->redelivery.has_probed = true;
-    } else {
+    if (now_ms > probe->prompt_ms || MUTANT(MUT_EVERY_PROBE_LATE)) {
         probe->state = ERRAND_IN_DOUBT;
         probe->verdict_ms = now_ms + REDELIVER_GRACE_MS;
+    } else if (probe->awaits_claim) {
+        probe->state = ERRAND_BETWEEN_PROBES;
+        probe->prompt_ms = now_ms + REDELIVER_SETTLE_MS + probe_patience_ms(probe);
+    } else {
+        probe_pass(probe);
+        probe->dispatch->redelivery.has_probed = true;
+    }
+}
+
+/* `ages` is the result of server_look_at_owed. */
+static void probe_look(struct redeliver_errand *probe, uint64_t ages)
+{
+    struct dispatch *dispatch = probe->dispatch;
+    uint64_t now_ms = dispatch->shard->timer_ms;
+    uint64_t look = now_ms / REDELIVER_SETTLE_MS;
+    uint64_t oldest = min_u64(look - probe->popped_ms / REDELIVER_SETTLE_MS, 63);
+    bool is_owed = false;
+    for (uint64_t age = look - probe->since_ms / REDELIVER_SETTLE_MS; age <= oldest; age++) {
+        is_owed |= (ages >> age & 1) != 0;
+    }
+    probe->awaits_claim = is_owed && now_ms < probe->since_ms + REDELIVER_RENEW_MS;
+    if (probe->state != ERRAND_BETWEEN_PROBES) {
+        return;
+    }
+    if (is_owed || server_stats(dispatch->server)->given_up != probe->given_up) {
+        probe->state = ERRAND_DUE;
+    } else {
+        probe_pass(probe);
     }
 }
 
@@ -266,18 +306,35 @@ static void errands_add(struct dispatch *dispatch, enum verb verb, struct arriva
         }
         struct redeliver_errand *errand = errand_add(
             dispatch, verb, slice_make(names->data + first, end - first), slice_from(""));
-        errand->prompt_ms = probe_deadline_ms(errand, pops);
+        errand->popped_ms = pops->since_ms;
+        errand->prompt_ms = probe_deadline_ms(errand);
         errand->given_up = pops->given_up;
     }
     buffer_free(names);
 }
 
+/* Only with several groups can a claim be slower than the probe behind it. */
+static uint64_t look_at_claims(struct dispatch *dispatch)
+{
+    bool has_pops = deliveries_are_open(dispatch) || dispatch->redelivery.errands != NULL;
+    if (!has_pops || shard_is_one_group(dispatch->shard) || MUTANT(MUT_SLOW_CLAIM_SETTLED)) {
+        return 0;
+    }
+    return server_look_at_owed(dispatch->server, dispatch->shard->timer_ms / REDELIVER_SETTLE_MS);
+}
+
 static void settle(struct dispatch *dispatch)
 {
+    uint64_t ages = look_at_claims(dispatch);
     struct arrivals arrived = deliveries_take_arrived(dispatch);
     bool may_fail = server_owes_answers(dispatch->server) ||
                     server_stats(dispatch->server)->given_up != arrived.given_up;
     errands_add(dispatch, may_fail && !MUTANT(MUT_SETTLED_UNPROBED) ? PROBE : SETTLE, &arrived);
+    for (struct redeliver_errand *at = dispatch->redelivery.errands; at != NULL; at = at->next) {
+        if (at->verb == PROBE) {
+            probe_look(at, ages);
+        }
+    }
     struct arrivals held = { 0 };
     deliveries_take_held(dispatch, &held.names);
     errands_add(dispatch, RENEW, &held);

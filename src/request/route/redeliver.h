@@ -15,6 +15,10 @@
  *
  * So a client whose requests fail for reasons of its own makes nobody's jobs run twice.  What is
  * prompt follows from how long such writes have lately taken, so a slow disk or link is no failure.
+ *
+ * In one group, a claim that came before the probe is answered before it.  With several, it may
+ * wait much longer, for locks or another leader.  So the probe is repeated, for REDELIVER_RENEW_MS
+ * at most, while any request is unanswered that came in the pop's grace period.
  */
 #pragma once
 
