@@ -19,6 +19,10 @@ CHECKS = {"cache": ("wrong", "GET does not return the last SET"),
 SENDERS = {"worker": "producer", "subscriber": "publisher"}
 # A subscription at the new master may wait for a silent node, but no longer than this.
 MOVE_US = 5_000_000
+# A handover waits half a second for open transactions, and takes SWITCHOVER_MS_MAX in all.
+HANDOVER_US = 1_000_000
+# A lock of BullMQ lasts ten seconds (loads.mjs).  This is that time without its two edges.
+LOCK_US = range(500_000, 9_000_000)
 
 
 def moves_of(lines, load):
@@ -31,6 +35,17 @@ def moves_of(lines, load):
             if moved:
                 yield left, min(line.at, moved + MOVE_US)
             left, moved = line.began, 0
+
+
+def outlasts_handover(step, lines):
+    """The step had been open for longer than a master waits, when the library moved."""
+    return any(line.kind == "moved" and step.began + HANDOVER_US < line.at < step.at
+               for line in lines)
+
+
+def outlasts_lock(arrived, lines):
+    """The client has not reached its node again while it held the lock of a job."""
+    return not any(line.kind in ("ok", "got") and line.at - arrived in LOCK_US for line in lines)
 
 
 @dataclasses.dataclass
@@ -88,6 +103,8 @@ class Reading:
                 self.read_close(client, line)
             elif line.value is False:
                 kind, text = CHECKS[line.load]
+                if line.load == "watch" and outlasts_handover(line, client.lines):
+                    text += ", in a transaction of over a second"
                 self.add(client, line.at, kind, line.load, text)
 
     def read_close(self, client, line):
@@ -122,6 +139,10 @@ class Reading:
             if (line.kind, line.load, line.value) == ("got", load, sender.name):
                 if line.began in arrived and line.began in leaked:
                     self.add(client, line.at, "doubled", load, "the library has subscribed twice")
+                elif (line.began in arrived and client.library == "bullmq"
+                      and outlasts_lock(arrived[line.began], client.lines)):
+                    self.add(client, arrived[line.began], "doubled", load,
+                             "a job arrives again after its lock has expired")
                 elif line.began in arrived:
                     # A sender whose node has failed may have sent it twice.
                     step = self.step_at(arrived[line.began])

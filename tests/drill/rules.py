@@ -38,6 +38,10 @@ EXCEPTIONS = [
     Rule("doubled subscriber: the library has subscribed twice",
          "A bug of node-redis keeps a subscription that was connecting again when it moved.",
          client="node-redis@sentinel"),
+    Rule("lost watch: EXEC ignores .* over a second",
+         "All clients wait while a master lets transactions end, so that has a limit. node-redis "
+         "then sends MULTI and EXEC to the new master, without their WATCH.",
+         client="node-redis@sentinel"),
 ]
 
 # These hold only for clients of the node that fails or leaves.
@@ -55,6 +59,9 @@ AT_THE_NODE = [
     Rule("doubled worker",
          "Nobody knows whether a failed node has delivered a job, so the job goes back.",
          event=FAILURES),
+    Rule("doubled worker: .* after its lock has expired",
+         "BullMQ runs a job again if the worker's only node is away for longer than its lock.",
+         client="bullmq@n"),
     Rule("lost (watch|case): EXEC ignores",
          "The library sends MULTI and EXEC on a new connection, without their WATCH.",
          client="ioredis|imitated", event="crash"),

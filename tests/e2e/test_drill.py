@@ -116,6 +116,27 @@ class Judge(harness.TestCase):
             self.assertEqual(self.failures(sent, got, (210, *got[1:])), ["doubled"])
         self.assertEqual(self.failures((211, "ok", "producer", 210, None)), ["lost"])
 
+    def failures_in_a_stop(self, name, *lines):
+        """The client's node stops, and the lines have their times in seconds."""
+        step = Step("leader-stop", 1, 0, "n1", own={name})
+        lines = [Line(int(at * 1e6), kind, load, int(began * 1e6), value)
+                 for at, kind, load, began, value in lines]
+        client = types.SimpleNamespace(name=name, library=name.split("@")[0], lines=lines)
+        return [one.kind for one in Reading([step], 60e6, [client], str).notices
+                if not rules.rule_for(one)]
+
+    def test_bullmq_may_repeat_a_job_only_if_its_node_was_away_for_the_whole_lock(self):
+        first, again = ((at, "got", "worker", 1, "bullmq@n1") for at in (2, 16))
+        for back, failures in (15, []), (8, ["doubled"]):
+            other = (back, "got", "worker", 7, "bullmq@n1")
+            self.assertEqual(self.failures_in_a_stop("bullmq@n1", first, other, again), failures)
+
+    def test_a_handover_may_break_only_a_long_transaction(self):
+        moved = (5, "moved", "subscriber", 5, None)
+        for began, lines, failures in (3, [moved], []), (4.5, [moved], ["lost"]), (3, [], ["lost"]):
+            self.assertEqual(self.failures_in_a_stop("node-redis@sentinel", *lines,
+                                                     (6, "ok", "watch", began, False)), failures)
+
     def test_the_failing_nodes_clients_have_to_recover_and_read_right(self):
         self.assertEqual(self.failures((210, "stuck", "subscriber", 210, "")), ["stuck"])
         self.assertEqual(self.failures((210, "ok", "cache", 209, False)), ["wrong"])
