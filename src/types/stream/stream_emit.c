@@ -193,7 +193,8 @@ static bool compare(struct update *update)
     }
     /* An earlier state has replaced the stream.  XDEL of the later entries would set that id. */
     if (stream_id_is_zero(head.max_deleted) && update->deleted.size > 0 &&
-        stream_id_compare(head.last, update->head.last) < 0) {
+        stream_id_compare(head.last, update->head.last) < 0 &&
+        feature_is_on(update->emitter->cluster_version, FEATURE_REWOUND_STREAMS)) {
         return false;
     }
     struct tree_diff diff;
