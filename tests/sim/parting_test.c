@@ -217,19 +217,19 @@ static int64_t returned_after_slow_claim(bool is_slow, enum mishap mishap)
     struct scene scene = { .nodes = several_with(1, 3, options) };
     struct machine *at = scene.nodes.leader;
     const struct shard *shard = &at->minidb->shard;
-    char key[] = "claims-a", claim[32];
+    char key[] = "claims-a", claim[48];
     while (
         key[7] < 'z' &&
         consensus_replica(shard->consensus, keyspace_partition(&shard->keyspace, slice_from(key)))
                 ->leader != scene.nodes.first->minidb->shard.consensus->options.node) {
         key[7]++;
     }
-    (void)snprintf(claim, sizeof(claim), "INCR %s\r\n", key);
+    (void)snprintf(claim, sizeof(claim), "MULTI\r\nINCR %s\r\nEXEC\r\n", key);
     struct sim_client *other = client_at(&scene, at, "PING\r\n");
     (void)client_at(&scene, at, "RPUSH {k}q job\r\nBRPOP {k}q 1\r\n");
     sim_net_block(scene.nodes.world, at->node, scene.nodes.first->node, is_slow);
     say(other, claim);
-    CHECK_EQ(hear(&scene, other, 700)[0], is_slow ? '\0' : ':');
+    CHECK_EQ(strstr(hear(&scene, other, 700), ":1") == NULL, is_slow);
     if (mishap == MISHAP_CRASH) {
         sim_node_crash(at->node, /* power_loss= */ false);
         stop(at);

@@ -170,7 +170,7 @@ struct conn {
     size_t output_room; /* unsent output at which no further request runs; stays during a pass */
 
     struct conn_receipts *receipts; /* owned (receipt.c); NULL: none was asked for yet */
-    /* That look has first found an answer below these tickets missing (server_look_at_owed). */
+    /* That look has first found an answer below these tickets missing (server_look_at_claims). */
     uint64_t owed_tickets, owed_look;
 
     /* the window (conn_window.c) */
@@ -331,6 +331,9 @@ bool conn_survives(struct conn *conn, int64_t error);
 bool conn_may_close(struct conn *conn);
 /* With closes_on_timeout, this looks at each reply that has ended. */
 void conn_hang_up_at_timeout(struct conn *conn, const struct reply *reply);
+/* A worker claims its job where it has popped it, or, as Celery and RQ do, with a transaction on
+ * another connection, which may be new. */
+bool conn_may_await_claim(const struct conn *conn);
 
 /* ── receipt.c: for a connection that has `receipts` ─────────────────────────────────────────── */
 

@@ -66,9 +66,7 @@ void conn_note_given_up(struct conn *conn)
     conn->server->stats.given_up++;
 }
 
-/* A worker claims its job where it has popped it, or, as Celery and RQ do, with a transaction on
- * another connection, which may be new. */
-static bool may_await_claim(const struct conn *conn)
+bool conn_may_await_claim(const struct conn *conn)
 {
     const struct conn_info *info = &conn->info;
     if (info->owed == 0 || info->waiter != NULL) {
@@ -80,7 +78,7 @@ static bool may_await_claim(const struct conn *conn)
 
 void conn_end(struct conn *conn)
 {
-    if (may_await_claim(conn)) {
+    if (conn_may_await_claim(conn)) {
         conn_note_given_up(conn);
     }
     conn->is_ended = true;

@@ -202,12 +202,12 @@ void server_collect_receipts(struct server *server)
     }
 }
 
-uint64_t server_look_at_owed(struct server *server, uint64_t look)
+uint64_t server_look_at_claims(struct server *server, uint64_t look)
 {
     uint64_t ages = 0;
     for (struct conn *conn = NULL;
          server_owes_answers(server) && (conn = server_next_conn(server, conn)) != NULL;) {
-        if (conn->info.owed == 0 || conn->info.waiter != NULL) {
+        if (!conn_may_await_claim(conn)) {
             continue;
         }
         if (!conn_awaits(conn, conn->owed_tickets)) {

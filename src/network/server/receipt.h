@@ -60,7 +60,7 @@ void receipts_await_reset(struct conn *conn);
 bool server_awaits_receipts(const struct server *server);
 /* Every REDELIVER_SETTLE_MS: looks at their sockets, and ends those that have arrived. */
 void server_collect_receipts(struct server *server);
-/* Notes which connections wait for an answer that is not a blocking command's.  `look` counts the
- * periods of REDELIVER_SETTLE_MS.  Bit n of the result says that an answer is still owed which was
+/* Notes which connections may wait for the answer to a worker's claim.  `look` counts the periods
+ * of REDELIVER_SETTLE_MS.  Bit n of the result says that such an answer is still owed, and was
  * first found missing n looks ago. */
-uint64_t server_look_at_owed(struct server *server, uint64_t look);
+uint64_t server_look_at_claims(struct server *server, uint64_t look);

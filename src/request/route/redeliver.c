@@ -30,7 +30,8 @@ enum {
     STOP_MS = 2000, /* that a stop waits for a SETTLE */
 };
 
-/* A PROBE renews the first of its records, and then becomes their SETTLE. */
+/* A PROBE renews the first of its records, or all if it may be repeated.  It then becomes their
+ * SETTLE. */
 enum verb { SETTLE, RENEW, RETURN, PROBE };
 enum errand_state {
     ERRAND_DUE,
@@ -143,7 +144,7 @@ static void probe_answer(struct redeliver_errand *probe)
     }
 }
 
-/* `ages` is the result of server_look_at_owed. */
+/* `ages` is the result of server_look_at_claims. */
 static void probe_look(struct redeliver_errand *probe, uint64_t ages)
 {
     struct dispatch *dispatch = probe->dispatch;
@@ -171,7 +172,7 @@ static void probe_judge(struct redeliver_errand *probe)
     ASSERT(probe->verb == PROBE);
     if (server_stats(probe->dispatch->server)->given_up != probe->given_up) {
         probe->state = ERRAND_OVER;
-    } else if (probe->dispatch->shard->timer_ms >= probe->verdict_ms) {
+    } else if (probe->dispatch->shard->timer_ms >= probe->verdict_ms && !probe->awaits_claim) {
         probe_pass(probe);
     }
 }
@@ -228,7 +229,7 @@ static void errand_send(struct dispatch *dispatch, struct redeliver_errand *erra
 {
     ASSERT(errand->state == ERRAND_DUE);
     static const char *const verbs[] = { "settle", "renew", "return", "renew" };
-    uint32_t count = errand->verb == PROBE ? 1 : errand->count;
+    uint32_t count = errand->verb == PROBE && !errand->awaits_claim ? 1 : errand->count;
     const struct command *command = command_at(COMMAND_ID_redeliver);
     struct words words;
     words_begin(&words, &dispatch->arena, command->name);
@@ -313,14 +314,16 @@ static void errands_add(struct dispatch *dispatch, enum verb verb, struct arriva
     buffer_free(names);
 }
 
-/* Only with several groups can a claim be slower than the probe behind it. */
+/* Only with several groups can a claim be slower than the probe behind it.  A node that stops
+ * answers its claims in any case, and has to settle in time. */
 static uint64_t look_at_claims(struct dispatch *dispatch)
 {
     bool has_pops = deliveries_are_open(dispatch) || dispatch->redelivery.errands != NULL;
-    if (!has_pops || shard_is_one_group(dispatch->shard) || MUTANT(MUT_SLOW_CLAIM_SETTLED)) {
+    if (!has_pops || shard_is_one_group(dispatch->shard) || server_is_stopping(dispatch->server) ||
+        MUTANT(MUT_SLOW_CLAIM_SETTLED)) {
         return 0;
     }
-    return server_look_at_owed(dispatch->server, dispatch->shard->timer_ms / REDELIVER_SETTLE_MS);
+    return server_look_at_claims(dispatch->server, dispatch->shard->timer_ms / REDELIVER_SETTLE_MS);
 }
 
 static void settle(struct dispatch *dispatch)
