@@ -11,6 +11,7 @@ and the end of its input ends it.  It appends a Line to its journal, as a JSON a
   closed    A server has closed a connection.   when that was opened    the server's port
   moved     A library has left for a new master.
   leaked    A message finds two subscriptions.  when its step began
+  stalled   BullMQ has taken a job back.        when its step began
 
 The drill adds `stuck` when a client exits or makes no progress, and then starts it again.
 Times are microseconds of the monotonic clock, which all processes share.

@@ -135,11 +135,13 @@ class Reading:
         what = "a job" if load == "worker" else "a message"
         arrived, moves = {}, [*moves_of(client.lines, load)]
         leaked = {line.began for line in client.lines if (line.kind, line.load) == ("leaked", load)}
+        stalled = {line.began for line in client.lines if line.kind == "stalled"}
         for line in client.lines:
             if (line.kind, line.load, line.value) == ("got", load, sender.name):
                 if line.began in arrived and line.began in leaked:
                     self.add(client, line.at, "doubled", load, "the library has subscribed twice")
-                elif (line.began in arrived and client.library == "bullmq"
+                elif (line.began in arrived and line.began in stalled
+                      and line.at >= arrived[line.began] + LOCK_US.stop
                       and outlasts_lock(arrived[line.began], client.lines)):
                     self.add(client, arrived[line.began], "doubled", load,
                              "a job arrives again after its lock has expired")

@@ -127,9 +127,11 @@ class Judge(harness.TestCase):
 
     def test_bullmq_may_repeat_a_job_only_if_its_node_was_away_for_the_whole_lock(self):
         first, again = ((at, "got", "worker", 1, "bullmq@n1") for at in (2, 16))
-        for back, failures in (15, []), (8, ["doubled"]):
-            other = (back, "got", "worker", 7, "bullmq@n1")
-            self.assertEqual(self.failures_in_a_stop("bullmq@n1", first, other, again), failures)
+        stalled, served = (16, "stalled", "worker", 1, None), (8, "got", "worker", 7, "bullmq@n1")
+        for lines, failures in (([first, stalled, again], []), ([first, again], ["doubled"]),
+                                ([first, served, stalled, again], ["doubled"]),
+                                ([first, stalled, first], ["doubled"])):
+            self.assertEqual(self.failures_in_a_stop("bullmq@n1", *lines), failures)
 
     def test_a_handover_may_break_only_a_long_transaction(self):
         moved = (5, "moved", "subscriber", 5, None)

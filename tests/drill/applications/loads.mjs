@@ -145,8 +145,11 @@ const libraries = {
         const connection = ioredisOptions;
         // By default a job whose reply was lost returns only after a minute.
         const options = { connection, lockDuration: 10000, stalledInterval: 2000 };
-        new Worker(name, async (job) => void note("got", "worker", job.data.began, name), options)
-            .on("error", (error) => fail("worker", error));
+        const work = async (job) => {
+            if (job.stalledCounter > 0) note("stalled", "worker", job.data.began, null);
+            note("got", "worker", job.data.began, name);
+        };
+        new Worker(name, work, options).on("error", (error) => fail("worker", error));
         const queue = new Queue(name, { connection }).on("error", remark);
         return repeat("producer", async (began) =>
             void (await queue.add("note", { began }, { removeOnComplete: true })));
