@@ -18,6 +18,8 @@ from servers import Server
 LIBRARY = os.path.join(servers.ROOT, "build/release/bench/sends.so")
 WARM_S, WINDOW_S = 0.7, 1.0
 LARGE_BYTES = 1000
+# Seventeen busy nodes share one core.  An election would move slots, which the load cannot follow.
+STEADY = ("--snapshot-log-size", "0", "--election-timeout-ms", "5000")
 # Fields of INFO, and what is added below; in the order of enum count in tests/sim/capacity.h.
 COUNTS = {"command": ["total_commands_processed"],
           "more for a command in order across groups": ["spanning_commands"],
@@ -89,7 +91,7 @@ def measure() -> tuple[dict[int, list[Sample]], list[Sample], int]:
     from that of its bytes; and the nanoseconds of a sync without load."""
     with tempfile.TemporaryDirectory() as sends, contextlib.ExitStack() as stack:
         with mock.patch.dict(os.environ, LD_PRELOAD=LIBRARY, SENDS_DIR=sends):
-            clusters = [stack.enter_context(cluster_of(count, "--snapshot-log-size", "0"))
+            clusters = [stack.enter_context(cluster_of(count, *STEADY))
                         for count in (3, 5, 9)]
         three, syncs_us = clusters[0], []
         for i in range(50):
