@@ -41,6 +41,8 @@ enum stage {
     STAGE_SYNC_FOLDER,
     STAGE_RENAME,
     STAGE_SYNC_DIR,
+    STAGE_UNDO, /* It closes or deletes a file of a copy that has failed. */
+    STAGE_OVER,
 };
 
 struct data_copy {
@@ -50,6 +52,8 @@ struct data_copy {
     char name[DATA_ASIDE_NAME_BYTES];
     enum stage stage;
     bool is_busy;
+    int failure;
+    bool has_files;    /* Some may have been created, and not deleted yet. */
     uint64_t sequence; /* it goes on when the records below this are written */
     struct io_file_op op;
     struct buffer listed;
@@ -170,13 +174,19 @@ static int open_from(struct data_copy *copy, enum stage stage)
     return submit(copy, stage, (struct io_file_op){ .kind = IO_FILE_OPEN, .path = copy->path });
 }
 
-static int open_to(struct data_copy *copy)
+static const char *path_in_folder(struct data_copy *copy)
 {
     (void)snprintf(copy->path, sizeof(copy->path), "%s/" DATA_ASIDE_COPYING "/%s", copy->dir,
                    file_name(copy));
+    return copy->path;
+}
+
+static int open_to(struct data_copy *copy)
+{
+    copy->has_files = true;
     return submit(copy, STAGE_CREATE,
                   (struct io_file_op){ .kind = IO_FILE_OPEN,
-                                       .path = copy->path,
+                                       .path = path_in_folder(copy),
                                        .flags = IO_FILE_RDWR | IO_FILE_CREATE | IO_FILE_TRUNC });
 }
 
@@ -287,9 +297,28 @@ static int go_on(struct data_copy *copy, int64_t result)
     case STAGE_RENAME:
         return at_dir(copy, STAGE_SYNC_DIR, IO_FILE_SYNC_DIR);
     case STAGE_SYNC_DIR:
+        copy->has_files = false;
+        copy->stage = STAGE_OVER;
         return 0;
+    case STAGE_UNDO:
+    case STAGE_OVER:
+        break;
     }
     UNREACHABLE();
+}
+
+static int undo(struct data_copy *copy)
+{
+    if (copy->to >= 0 || copy->from >= 0) {
+        return close_file(copy, STAGE_UNDO, copy->to >= 0 ? &copy->to : &copy->from);
+    }
+    if (copy->has_files) {
+        struct io_file_op op = { .kind = IO_FILE_UNLINK, .path = path_in_folder(copy) };
+        copy->has_files = file_next(copy);
+        return submit(copy, STAGE_UNDO, op);
+    }
+    copy->stage = STAGE_OVER;
+    return copy->failure;
 }
 
 int data_copy_step(struct data_copy *copy)
@@ -298,10 +327,15 @@ int data_copy_step(struct data_copy *copy)
     if (copy->is_busy || aof_stats(copy->aof).written_sequence < copy->sequence) {
         return 1;
     }
-    if (result < 0) {
-        return result == -ENOENT ? -EAGAIN : (int)result;
+    if (copy->failure == 0) {
+        int status = result < 0 ? (int)result : go_on(copy, result);
+        if (status >= 0) {
+            return status;
+        }
+        copy->failure = status == -ENOENT ? -EAGAIN : status;
+        copy->file_at = 0;
     }
-    return go_on(copy, result);
+    return undo(copy);
 }
 
 bool data_copy_take_event(struct data_copy *copy, const struct io_event *event)
@@ -345,7 +379,7 @@ void data_copy_free(struct data_copy *copy)
             (void)io_file_run(copy->io, &op);
         }
     }
-    if (copy->stage >= STAGE_MKDIR) {
+    if (copy->has_files) {
         data_aside_drop_unfinished(copy->io, copy->dir);
     }
     buffer_free(&copy->listed);

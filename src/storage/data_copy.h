@@ -24,10 +24,12 @@ struct io_event;
 /* Of all that `aof` has been given so far.  Everything but `name` is borrowed. */
 struct data_copy *data_copy_new(struct io *io, const char *dir, const struct aof *aof,
                                 const char *name);
-/* No operation may be under way.  What is left of an unfinished copy is deleted. */
+/* No operation may be under way.  If the copy has not ended, the caller waits while its files are
+ * deleted. */
 void data_copy_free(struct data_copy *copy);
 
-/* Once per iteration.  1: it goes on; 0: it is complete; < 0: -errno. */
+/* Once per iteration.  1: it goes on; 0: it is complete; < 0: -errno, after it has deleted what
+ * it could of its files. */
 MUST_USE int data_copy_step(struct data_copy *copy);
 /* True: the event was the copy's.  NULL is allowed, here and below. */
 bool data_copy_take_event(struct data_copy *copy, const struct io_event *event);

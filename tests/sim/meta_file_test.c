@@ -1,9 +1,11 @@
 /*
  * meta_file_test.c — a member writes its meta file beside its loop, and what relies on it waits.
  */
+#include "bad_files.h"
 #include "many.h"
 
 #include "base/endian.h"
+#include "storage/wal/aof_format.h"
 
 #include <stdlib.h>
 #include <unistd.h>
@@ -68,6 +70,24 @@ static void fill_segments(struct machine *machine)
         CHECK(begins(ASK(machine, "SET", "k", value), "+OK"));
     }
     CHECK(log_of(machine).segment_number > segment);
+}
+
+TEST(a_member_replaces_deleted_log_files_beside_its_loop)
+{
+    static const char *const options[] = { "partitions", "16", "aof-segment-size", "256kb", NULL };
+    struct many *many = many_new(2, 3, options);
+    struct machine *machine = connected(many->machines[0]);
+    uint64_t before = sim_node_blocking_operations(machine->node);
+    char path[PATH_BYTES];
+    CHECK(path_of(machine, "aof-0", 0, path));
+    CHECK(sim_disk_remove(machine->node, path));
+    CHECK(sim_disk_remove(machine->node, "/data/" AOF_NAME_NEXT));
+    (void)scrub_ask(&machine->minidb->scrub);
+    many_wait(many, 20000);
+    CHECK_EQ(machine->minidb->scrub.mend.mended, 1);
+    fill_segments(machine);
+    CHECK_EQ(sim_node_blocking_operations(machine->node), before);
+    many_free(many);
 }
 
 TEST(the_loop_of_a_member_runs_no_file_operation)

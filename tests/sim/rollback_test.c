@@ -544,6 +544,27 @@ TEST(the_power_fails_while_the_files_are_copied)
     }
 }
 
+TEST(a_copy_that_fails_is_deleted_beside_the_loop)
+{
+    char folder[128];
+    struct scene scene = three_new(3, "1");
+    fork_history(&scene);
+    boot(scene.old);
+    uint64_t blocking = sim_node_blocking_operations(scene.old->node);
+    for (uint32_t ms = 0; ms < 5000 && files_with(scene.old, ".tmp/meta-b", folder) == 0; ms++) {
+        run(&scene, 1);
+    }
+    sim_disk_capacity_set(scene.old->node, sim_disk_used(scene.old->node));
+    run(&scene, 1000);
+    CHECK(cluster_on(scene.old)->forks.retry_ms != 0);
+    CHECK_EQ(files_with(scene.old, DATA_ASIDE_COPYING "/", folder), 0);
+    sim_disk_capacity_set(scene.old->node, UINT64_MAX);
+    run(&scene, 5000);
+    CHECK_EQ(cluster_on(scene.old)->forks.aside, 1);
+    CHECK_EQ(sim_node_blocking_operations(scene.old->node), blocking);
+    end_with_one_history(&scene, NEW);
+}
+
 /* Each round replaces the file of a partition that is written all the time. */
 TEST(rounds_of_snapshots_do_not_spoil_the_copy)
 {

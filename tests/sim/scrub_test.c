@@ -186,6 +186,32 @@ TEST(a_crash_while_it_mends_hides_no_loss)
     CHECK(refusing > 0 && whole > 0);
 }
 
+/* Its empty file neither stays behind, nor becomes the spare, whose blocks the log counts on. */
+TEST(a_segment_is_released_while_its_file_is_created_again)
+{
+    for (uint64_t seed = 0; seed < 30; seed++) {
+        struct machine *machine = machine_filled(seed);
+        struct aof *aof = machine->minidb->shard.aof;
+        char path[PATH_BYTES];
+        CHECK(path_of(machine, "aof-0", 0, path));
+        harm(machine, path, HARM_REMOVE, 0);
+        (void)scrub_ask(&machine->minidb->scrub);
+        for (int i = 0; i < 500000 && !machine->minidb->scrub.mend.is_naming; i++) {
+            pass(machine, SECOND / 100000, /* until_answer= */ false);
+        }
+        CHECK(machine->minidb->scrub.mend.is_naming);
+        aof_release(aof, aof_stats(aof).next_sequence);
+        io_wake(machine->io);
+        pass(machine, 5 * SECOND, /* until_answer= */ false);
+        for (int n = 0; n < 8; n++) {
+            struct slice bytes;
+            CHECK(path_of(machine, "aof-", n, path));
+            CHECK(!sim_disk_platter(machine->node, path, &bytes) || bytes.size > 0);
+        }
+        machine_free(machine);
+    }
+}
+
 TEST(a_full_disk_puts_it_off)
 {
     struct machine *machine = machine_filled(0);

@@ -21,6 +21,7 @@ enum {
 struct scrub_flaw {
     struct reread_file file;
     bool is_missing;
+    bool is_unnamed; /* Its file could not be created in this pass over the flaws. */
     bool is_over; /* but for a sync of the directory, or a power loss could bring the file back */
 };
 
@@ -62,34 +63,62 @@ void scrub_mend_hurry(struct scrub_mend *mend)
 void scrub_mend_deinit(struct scrub_mend *mend)
 {
     ASSERT(!mend->is_busy);
+    if (mend->is_naming && mend->op.kind == IO_FILE_OPEN && mend->op.result >= 0) {
+        struct io_file_op op = { .kind = IO_FILE_CLOSE, .file = (int)mend->op.result };
+        (void)io_file_run(mend->snapshots->io, &op);
+    }
     mem_free(mend->flaws);
 }
 
-static void submit(struct scrub_mend *mend, enum io_file_kind kind, const char *path)
+static void submit_op(struct scrub_mend *mend, struct io_file_op op)
 {
-    mend->op =
-        (struct io_file_op){ .kind = kind, .flags = IO_FILE_BULK, .path = path, .owner = mend };
+    mend->op = op;
+    mend->op.flags |= IO_FILE_BULK;
+    mend->op.owner = mend;
     mend->is_busy = true;
     io_file_submit(mend->snapshots->io, &mend->op);
 }
 
+static void submit(struct scrub_mend *mend, enum io_file_kind kind, const char *path)
+{
+    submit_op(mend, (struct io_file_op){ .kind = kind, .path = path });
+}
+
 /* A log without its first file looks like one that was released.  An empty file in its place tells
- * a start that comes too early what is lost.  It is made on the spot: a moment later the segment
- * may have been released. */
+ * a start that comes too early what is lost.  The log frees no segment meanwhile.  Otherwise the
+ * empty file could appear after its segment has gone, and stay. */
 static enum need name_again(struct scrub_mend *mend, struct scrub_flaw *flaw)
 {
-    reread_path(mend->dir, &flaw->file, mend->path);
-    struct io_file_op op = { .kind = IO_FILE_OPEN,
-                             .path = mend->path,
-                             .flags = IO_FILE_RDWR | IO_FILE_CREATE };
-    if (io_file_run(mend->snapshots->io, &op) < 0) {
+    if (flaw->is_unnamed) {
         return NEED_NAME;
     }
-    op = (struct io_file_op){ .kind = IO_FILE_CLOSE, .file = (int)op.result };
-    (void)io_file_run(mend->snapshots->io, &op);
-    flaw->is_missing = false;
-    submit(mend, IO_FILE_SYNC_DIR, mend->dir);
+    aof_keep_all(mend->snapshots->shard->aof, /* is_on= */ true);
+    mend->is_naming = true;
+    mend->named = (uint32_t)(flaw - mend->flaws);
+    reread_path(mend->dir, &flaw->file, mend->path);
+    submit_op(mend, (struct io_file_op){ .kind = IO_FILE_OPEN,
+                                         .path = mend->path,
+                                         .flags = IO_FILE_RDWR | IO_FILE_CREATE });
     return NEED_TIME;
+}
+
+/* The empty file is closed, its name is made durable, and the log is told not to use it again. */
+static void name_go_on(struct scrub_mend *mend)
+{
+    struct aof *aof = mend->snapshots->shard->aof;
+    struct scrub_flaw *flaw = &mend->flaws[mend->named];
+    if (mend->op.kind == IO_FILE_OPEN && mend->op.result < 0) {
+        flaw->is_unnamed = true;
+    } else if (mend->op.kind == IO_FILE_OPEN) {
+        flaw->is_missing = false;
+        submit_op(mend, (struct io_file_op){ .kind = IO_FILE_CLOSE, .file = (int)mend->op.result });
+    } else if (mend->op.kind == IO_FILE_CLOSE) {
+        submit(mend, IO_FILE_SYNC_DIR, mend->dir);
+    } else {
+        aof_distrust(aof, flaw->file.number);
+    }
+    mend->is_naming = mend->is_busy;
+    aof_keep_all(aof, /* is_on= */ mend->is_naming);
 }
 
 static enum need mend_segment(struct scrub_mend *mend, struct scrub_flaw *flaw)
@@ -197,6 +226,9 @@ void scrub_mend_step(struct scrub_mend *mend)
 {
     struct log *log = mend->snapshots->log;
     bool needs[NEEDS] = { false };
+    if (mend->is_naming && !mend->is_busy) {
+        name_go_on(mend);
+    }
     for (uint32_t i = mend->count; i > 0 && !mend->is_busy; i--) {
         struct scrub_flaw *flaw = &mend->flaws[i - 1];
         if (flaw->is_over) {
@@ -216,6 +248,9 @@ void scrub_mend_step(struct scrub_mend *mend)
     }
     if (mend->is_busy) {
         return;
+    }
+    for (uint32_t i = 0; i < mend->count; i++) {
+        mend->flaws[i].is_unnamed = false;
     }
     if (mend->count == 0) {
         scrub_fetch_cancel(&mend->fetch);

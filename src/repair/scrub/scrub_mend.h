@@ -41,6 +41,8 @@ struct scrub_mend {
     bool wants_meta;      /* for the loop to take: the meta files are to be written */
     struct io_file_op op; /* its events are owned by this struct */
     bool is_busy;         /* the caller clears it when the event comes */
+    bool is_naming;       /* The op helps to create the missing file of flaws[named]. */
+    uint32_t named;
     char path[REREAD_PATH_BYTES];
 };
 

@@ -952,6 +952,11 @@ void aof_pin(struct aof *aof, uint64_t sequence)
     aof->segments.pin_sequence = sequence;
 }
 
+void aof_keep_all(struct aof *aof, bool is_on)
+{
+    aof->segments.keeps_all = is_on;
+}
+
 void aof_adopt_segment(struct aof *aof, uint64_t number, uint64_t first_sequence, uint64_t bytes)
 {
     const struct aof_segments *segments = &aof->segments;
@@ -969,21 +974,7 @@ void aof_adopt_segment(struct aof *aof, uint64_t number, uint64_t first_sequence
 
 bool aof_extent_from(const struct aof *aof, uint64_t number, struct aof_extent *out)
 {
-    const struct aof_segments *segments = &aof->segments;
-    const struct aof_segment *current = &segments->current;
-    *out = (struct aof_extent){
-        .number = current->number,
-        .first = current->number != 0 ? current->first_sequence : aof->written_sequence,
-        .end = aof->written_sequence,
-    };
-    for (uint32_t i = segments->closed_count; i-- > 0 && segments->closed[i].number >= number;) {
-        out->end = min_u64(out->end, out->first);
-        out->first = segments->closed[i].first_sequence;
-        out->number = segments->closed[i].number;
-        out->is_released = out->end <= segments->release_sequence;
-        out->is_pinned = aof_segments_is_pinned(segments, i, out->end);
-    }
-    return out->number != 0 && out->number >= number;
+    return aof_segments_extent_from(&aof->segments, aof->written_sequence, number, out);
 }
 
 void aof_set_being_read(struct aof *aof, bool is_being_read)

@@ -172,6 +172,8 @@ void aof_release(struct aof *aof, uint64_t sequence);
 /* Segments with records from `sequence` on stay although they are released, unless they are
  * distrusted.  Each call replaces the pin, and 0 ends it. */
 void aof_pin(struct aof *aof, uint64_t sequence);
+/* While this is on, the log begins to free no segment. */
+void aof_keep_all(struct aof *aof, bool is_on);
 /* Tells the aof about segments that recovery found, so that aof_release can free them. */
 void aof_adopt_segment(struct aof *aof, uint64_t number, uint64_t first_sequence, uint64_t bytes);
 

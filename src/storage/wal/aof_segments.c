@@ -14,6 +14,8 @@
 #include "base/array.h"
 #include "base/assert.h"
 #include "base/mutant.h"
+#include "base/order.h"
+#include "storage/wal/aof.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -62,6 +64,7 @@ int aof_segments_init(struct aof_segments *segments, struct io *io, void *owner,
         .next.file = -1,
         .ahead_file = -1,
         .retired_file = -1,
+        .deleted_file = -1,
         .header_bytes = mem_zalloc(HEADER_WRITE_BYTES),
     };
     return 0;
@@ -83,6 +86,7 @@ void aof_segments_deinit(struct aof_segments *segments)
     close_now(segments, &segments->next.file);
     close_now(segments, &segments->ahead_file);
     close_now(segments, &segments->retired_file);
+    close_now(segments, &segments->deleted_file);
     mem_free(segments->header_bytes);
     mem_free(segments->closed);
 }
@@ -208,7 +212,8 @@ void aof_segments_on_done(struct aof_segments *segments, uint64_t now_ns)
     }
     if (result == -ENOENT && (step == AOF_STEP_TAKE_SPARE || step == AOF_STEP_NAME_NEXT)) {
         /* Somebody has deleted a file that held nothing yet: another one is made. */
-        close_now(segments, &segments->next.file);
+        ASSERT(segments->deleted_file < 0);
+        segments->deleted_file = segments->next.file;
         segments->next = (struct aof_segment){ .file = -1 };
         segments->header_is_written = segments->has_spare = false;
         segments->spare_bytes = 0;
@@ -266,7 +271,7 @@ static bool step_needs_space(enum aof_step step)
 {
     return step != AOF_STEP_FREE_TORN && step != AOF_STEP_FREE && step != AOF_STEP_SYNC_FREE &&
            step != AOF_STEP_CLOSE_RETIRED && step != AOF_STEP_CLOSE_AHEAD &&
-           step != AOF_STEP_WATERMARK && step != AOF_STEP_LOOK;
+           step != AOF_STEP_CLOSE_DELETED && step != AOF_STEP_WATERMARK && step != AOF_STEP_LOOK;
 }
 
 static enum aof_step choose_next(const struct aof_segments *segments)
@@ -398,18 +403,38 @@ static enum aof_step choose_preparation(const struct aof_segments *segments)
     return segments->next.prepared >= next_goal(segments) ? AOF_STEP_NONE : AOF_STEP_ZERO_NEXT;
 }
 
-bool aof_segments_is_pinned(const struct aof_segments *segments, uint32_t at, uint64_t end)
+/* The pin holds the closed segment `at`, whose records end before `end`. */
+static bool is_pinned(const struct aof_segments *segments, uint32_t at, uint64_t end)
 {
     bool is_going = at == 0 && segments->step == AOF_STEP_FREE;
     return segments->pin_sequence != 0 && end > segments->pin_sequence &&
            segments->closed[at].number > segments->distrusted && !is_going;
 }
 
+bool aof_segments_extent_from(const struct aof_segments *segments, uint64_t written_sequence,
+                              uint64_t number, struct aof_extent *out)
+{
+    const struct aof_segment *current = &segments->current;
+    *out = (struct aof_extent){
+        .number = current->number,
+        .first = current->number != 0 ? current->first_sequence : written_sequence,
+        .end = written_sequence,
+    };
+    for (uint32_t i = segments->closed_count; i-- > 0 && segments->closed[i].number >= number;) {
+        out->end = min_u64(out->end, out->first);
+        out->first = segments->closed[i].first_sequence;
+        out->number = segments->closed[i].number;
+        out->is_released = out->end <= segments->release_sequence;
+        out->is_pinned = is_pinned(segments, i, out->end);
+    }
+    return out->number != 0 && out->number >= number;
+}
+
 /* True when all records of the oldest closed segment lie below release_sequence.  Those at or
  * above the first sequence number of any later segment do not count (aof_reader.c: limits). */
 static bool oldest_is_free(const struct aof_segments *segments)
 {
-    if (segments->closed_count == 0) {
+    if (segments->closed_count == 0 || segments->keeps_all) {
         return false;
     }
     uint64_t end = segments->current.first_sequence;
@@ -417,7 +442,7 @@ static bool oldest_is_free(const struct aof_segments *segments)
         uint64_t first = segments->closed[i].first_sequence;
         end = first < end ? first : end;
     }
-    return end <= segments->release_sequence && !aof_segments_is_pinned(segments, 0, end);
+    return end <= segments->release_sequence && !is_pinned(segments, 0, end);
 }
 
 static enum aof_step choose_release(const struct aof_segments *segments)
@@ -435,6 +460,9 @@ static enum aof_step choose(const struct aof_segments *segments)
 {
     if (segments->watermark_is_due && segments->current.file >= 0) {
         return AOF_STEP_WATERMARK;
+    }
+    if (segments->deleted_file >= 0) {
+        return AOF_STEP_CLOSE_DELETED;
     }
     if (segments->ahead_file >= 0 && segments->rolling) {
         return AOF_STEP_CLOSE_AHEAD;
@@ -587,6 +615,9 @@ static void start(struct aof_segments *segments, enum aof_step step)
         op_close(op, segments->retired_file);
         op->flags = IO_FILE_UNREAD; /* its pages serve the next segment */
         break;
+    case AOF_STEP_CLOSE_DELETED:
+        op_close(op, segments->deleted_file);
+        break;
     case AOF_STEP_OPEN_AHEAD:
         op_open(op, path_of_number(segments, path, current->number, ".log"), 0);
         break;
@@ -692,6 +723,7 @@ static const char *step_what(enum aof_step step)
     case AOF_STEP_WATERMARK:
         return "writing a log segment's watermark";
     case AOF_STEP_CLOSE_RETIRED:
+    case AOF_STEP_CLOSE_DELETED:
     case AOF_STEP_CLOSE_AHEAD:
     case AOF_STEP_NONE:
         break;
@@ -704,7 +736,8 @@ static bool is_failure(enum aof_step step, int64_t result)
     bool gone = (step == AOF_STEP_FREE_TORN || step == AOF_STEP_FREE) && result == -ENOENT;
     /* Some file systems want new blocks even for what is there.  The next one may find room. */
     bool is_unsaid = step == AOF_STEP_WATERMARK && aof_error_is_full(result);
-    return result < 0 && !gone && !is_unsaid && step != AOF_STEP_LOOK;
+    return result < 0 && !gone && !is_unsaid && step != AOF_STEP_LOOK &&
+           step != AOF_STEP_CLOSE_DELETED;
 }
 
 static void finish(struct aof_segments *segments, enum aof_step step, int64_t result)
@@ -739,6 +772,9 @@ static void finish(struct aof_segments *segments, enum aof_step step, int64_t re
         break;
     case AOF_STEP_CLOSE_RETIRED:
         segments->retired_file = -1;
+        break;
+    case AOF_STEP_CLOSE_DELETED:
+        segments->deleted_file = -1;
         break;
     case AOF_STEP_OPEN_AHEAD:
         segments->ahead_file = (int)result;

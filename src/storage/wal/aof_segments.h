@@ -25,6 +25,8 @@
 #include "io/io.h"
 #include "storage/wal/aof_format.h"
 
+struct aof_extent;
+
 enum { AOF_PATH_BYTES_MAX = 4096 };
 
 struct aof_segment {
@@ -54,6 +56,7 @@ enum aof_step {
     AOF_STEP_NAME_NEXT,
     AOF_STEP_SYNC_NAME, /* ... to here */
     AOF_STEP_CLOSE_RETIRED,
+    AOF_STEP_CLOSE_DELETED,
     AOF_STEP_OPEN_AHEAD,
     AOF_STEP_ZERO_AHEAD,
     AOF_STEP_CLOSE_AHEAD,
@@ -83,6 +86,7 @@ struct aof_segments {
 
     int retired_file; /* the segment before current; -1: none */
     bool retired_is_synced;
+    int deleted_file; /* It was the next one until somebody deleted it, or is -1. */
 
     bool has_spare;
     uint64_t spare_bytes;
@@ -93,6 +97,7 @@ struct aof_segments {
     uint64_t release_sequence;
     uint64_t pin_sequence; /* See aof_pin. */
     uint64_t distrusted;   /* no file of a segment up to this one is used again */
+    bool keeps_all;        /* See aof_keep_all. */
     uint64_t closed_bytes;
 
     struct aof_watermark watermark; /* to write, when it is due */
@@ -162,5 +167,6 @@ void aof_segments_add_closed(struct aof_segments *segments, struct aof_closed cl
 
 /* ENOSPC in any of its forms. */
 bool aof_error_is_full(int64_t result);
-/* The pin holds the closed segment `at`, whose records end before `end`. */
-bool aof_segments_is_pinned(const struct aof_segments *segments, uint32_t at, uint64_t end);
+/* See aof_extent_from.  The current segment's records end before `written_sequence`. */
+bool aof_segments_extent_from(const struct aof_segments *segments, uint64_t written_sequence,
+                              uint64_t number, struct aof_extent *out);
