@@ -172,6 +172,8 @@ static void probe_judge(struct redeliver_errand *probe)
     ASSERT(probe->verb == PROBE);
     if (server_stats(probe->dispatch->server)->given_up != probe->given_up) {
         probe->state = ERRAND_OVER;
+        log_event(probe->dispatch->log, LOG_WARN, "jobs_in_doubt", LOG_SELDOM,
+                  LOG_U64("jobs", probe->count), LOG_U64("partition", probe->partition));
     } else if (probe->dispatch->shard->timer_ms >= probe->verdict_ms && !probe->awaits_claim) {
         probe_pass(probe);
     }

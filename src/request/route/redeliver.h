@@ -18,7 +18,7 @@
  *
  * In one group, a claim that came before the probe is answered before it.  With several, it may
  * wait much longer, for locks or another leader.  So the probe is repeated, for REDELIVER_RENEW_MS
- * at most, while a request of the pop's grace period is unanswered that may be a claim.
+ * at most, while a possible claim from the pop's grace period is unanswered.
  */
 #pragma once
 
