@@ -161,7 +161,8 @@ FIRST_LIVES = {
     # 31456, 41930: a GET and an MGET are sent again.  20738: a GET before a script is not.
     "isolation_sim": ["501 15", *names("20738 31456 41930", "", " 1")],
     # 1030020: a stream is replaced by an earlier state of itself, under a consumer.
-    "workload_sim": ["501 20", "4000000 8",
+    # 4520005: a read with wrong arguments loses its answer.
+    "workload_sim": ["501 20", "4000000 8", "4520005 1",
                      *names("7033 8169 10062 20388 21521 41354 920177 1030020", "", " 1")],
 }
 

@@ -292,9 +292,16 @@ static bool has_sudden_failure(const struct round *round)
     return !round_is_healthy(round) && round->event != EVENT_STOP && round->event != EVENT_DRAIN;
 }
 
+/* The model, as the round began, answers this read with ERR. */
+static bool is_mistaken(const struct round *round, const struct query *read)
+{
+    (void)model_run(round->life->model, round, read, /* late= */ 0);
+    return value_is_error(model_reply(round->life->model), "ERR");
+}
+
 /* A later write of the connection may have overwritten what a lost answer said, and the read is of
  * a kind that is not logged with that write (docs/internals/PIPELINES.md).  A read of one key is
- * logged if the write names that key. */
+ * logged if the write names that key, but an ERR is not kept. */
 static bool is_overwritten(const struct round *round, const struct query *read)
 {
     const struct step *step = &read->steps[0];
@@ -306,6 +313,7 @@ static bool is_overwritten(const struct round *round, const struct query *read)
         !value_is_error(&read->error, "UNKNOWN the answer to the read was lost")) {
         return false;
     }
+    is_logged = is_logged && !is_mistaken(round, read);
     for (const struct query *later = read + 1;
          later < round->queries + round->count && later->client == read->client; later++) {
         if (is_plain_command(later)
