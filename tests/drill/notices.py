@@ -95,6 +95,15 @@ class Reading:
         if step := self.step_at(at):
             self.notices.append(Notice(step, at, client.name, client.name in step.own, *what))
 
+    def add_second_arrival(self, client, sender, first_at, load, text):
+        """A sender whose node has failed may have sent it twice.  A worker may have got a job from
+        that node, and moved to the master just before the failure."""
+        if step := self.step_at(first_at):
+            name = sender.name if sender.name in step.own else client.name
+            has_moved = load == "worker" and name in step.served and first_at < step.struck
+            self.notices.append(
+                Notice(step, first_at, name, name in step.own or has_moved, "doubled", load, text))
+
     def read_reports(self, client):
         for line in client.lines:
             if line.kind in ("error", "stuck"):
@@ -146,10 +155,8 @@ class Reading:
                     self.add(client, arrived[line.began], "doubled", load,
                              "a job arrives again after its lock has expired")
                 elif line.began in arrived:
-                    # A sender whose node has failed may have sent it twice.
-                    step = self.step_at(arrived[line.began])
-                    self.add(sender if step and sender.name in step.own else client,
-                             arrived[line.began], "doubled", load, f"{what} arrives twice")
+                    self.add_second_arrival(client, sender, arrived[line.began], load,
+                                            f"{what} arrives twice")
                 arrived.setdefault(line.began, line.at)
         for line in sender.lines:
             if (line.kind, line.load) == ("ok", SENDERS[load]) and line.began not in arrived:

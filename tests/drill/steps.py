@@ -33,6 +33,8 @@ class Step:
     struck: int = 0
     # These are the names of that node's clients.
     own: set = dataclasses.field(default_factory=set)
+    # These clients had a connection to it when the step began, and may have left since.
+    served: set = dataclasses.field(default_factory=set)
     # This is what the imitated clients have seen.
     cases: list = dataclasses.field(default_factory=list)
 
@@ -58,9 +60,10 @@ class Run:
         step = Step(self.event, self.round, now(), node and node.name)
         self.steps.append(step)
         with self.imitating(step):
+            step.served = self.clients_of(node)
             self.pace(HURRIED_S)
             time.sleep(BEFORE_S)
-            self.find_own(step, node)
+            step.own = self.clients_of(node)
             step.struck = now()
             calming = threading.Timer(AFTER_S, self.pace, [BUSY_S if moves_data else CALM_S])
             calming.start()
@@ -76,13 +79,14 @@ class Run:
     def note_exit(self):
         self.steps[-1].exited = now()
 
-    def find_own(self, step, node):
+    def clients_of(self, node):
         """A client of Sentinels keeps old connections, and opens new ones at the master."""
-        if node is not None:
-            is_master = node is self.system.leader()
-            step.own = {one.name for one in self.clients if one.node == node.name
-                        or one.node is None
-                        and (is_master or {*one.connections().values()} & {*node.data_ports})}
+        if node is None:
+            return set()
+        is_master = node is self.system.leader()
+        return {one.name for one in self.clients if one.node == node.name
+                or one.node is None
+                and (is_master or {*one.connections().values()} & {*node.data_ports})}
 
     @contextlib.contextmanager
     def imitating(self, step):

@@ -125,6 +125,14 @@ class Judge(harness.TestCase):
         return [one.kind for one in Reading([step], 60e6, [client], str).notices
                 if not rules.rule_for(one)]
 
+    def test_a_job_from_before_a_failure_is_the_nodes_if_its_worker_was_there(self):
+        for served, at, is_own in ({"me"}, 104, True), ({"me"}, 106, False), (set(), 104, False):
+            step = Step("follower-crash", 1, 100, "n2", exited=106, struck=105, served=served)
+            lines = [Line(when, "got", "worker", 1, "me") for when in (at, 150)]
+            client = types.SimpleNamespace(name="me", library="", lines=lines)
+            notices = Reading([step], 200, [client], "n{}".format).notices
+            self.assertEqual([one.is_own for one in notices], [is_own])
+
     def test_bullmq_may_repeat_a_job_only_if_its_node_was_away_for_the_whole_lock(self):
         first, again = ((at, "got", "worker", 1, "bullmq@n1") for at in (2, 16))
         stalled, served = (16, "stalled", "worker", 1, None), (8, "got", "worker", 7, "bullmq@n1")
