@@ -778,6 +778,30 @@ TEST(a_library_that_will_follow_the_master_is_given_more_time)
     scene_free(&scene);
 }
 
+/* Its connection is new, or so busy that it has never been silent. */
+TEST(a_library_is_held_from_its_first_write_on)
+{
+    struct scene scene = scene_with(3, "replica-port", "6380");
+    struct machine *master = scene.nodes.leader;
+    struct sim_client *named = client_at(&scene, master, "CLIENT SETINFO LIB-NAME ioredis\r\n");
+    struct sim_client *sent = client_by(&scene, master, REPLICA_PORT, "PING\r\n");
+    struct sim_client *piped = client_at(&scene, master, "PING\r\n");
+    (void)listener_at(&scene, PORT);
+    CHECK(begins(call(&scene, master->client, "FAILOVER\r\n"), "+OK"));
+    run_ms(&scene, 100);
+    say(named, "INCR named\r\n");
+    say(sent, "INCR sent\r\n");
+    say(piped, "INCR piped\r\n");
+    hang_up(&scene, named);
+    hang_up(&scene, sent);
+    hang_up(&scene, piped);
+    run_ms(&scene, 3000);
+    CHECK_EQ(count_of(&scene, "EXISTS named\r\n"), 0);
+    CHECK_EQ(count_of(&scene, "EXISTS sent\r\n"), 0);
+    CHECK_EQ(count_of(&scene, "EXISTS piped\r\n"), 1);
+    scene_free(&scene);
+}
+
 /* ── which input is dropped ──────────────────────────────────────────────────────────────────── */
 
 enum occasion { STANDSTILL, SHORT_STANDSTILL, AFTER_SWITCH, BEFORE_SWITCH };

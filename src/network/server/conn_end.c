@@ -46,7 +46,10 @@ bool conn_expects_replies(const struct conn *conn)
     bool is_answered =
         info->usage == CONN_USAGE_ANSWERED || (info->usage == CONN_USAGE_BEGUN && info->owed == 0 &&
                                                !conn->is_in_pass && !conn_has_input(conn));
-    return (is_answered && info->reply_mode == CONN_REPLY_ON) || MUTANT(MUT_EVERY_CLOSE_ABANDONS);
+    /* A library reads its replies, although a busy one may never pause for them. */
+    bool is_library = info->settings.lib_name.size > 0 || conn_port_kind(conn) == PORT_REPLICA;
+    return ((is_answered || is_library) && info->reply_mode == CONN_REPLY_ON) ||
+           MUTANT(MUT_EVERY_CLOSE_ABANDONS);
 }
 
 void conn_judge_close(struct conn *conn, enum conn_close meaning)
