@@ -789,6 +789,7 @@ TEST(a_library_is_held_from_its_first_write_on)
     (void)listener_at(&scene, PORT);
     CHECK(begins(call(&scene, master->client, "FAILOVER\r\n"), "+OK"));
     run_ms(&scene, 100);
+    CHECK(begins(call(&scene, named, "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster\r\n"), "*2"));
     say(named, "INCR named\r\n");
     say(sent, "INCR sent\r\n");
     say(piped, "INCR piped\r\n");

@@ -249,8 +249,8 @@ struct conn_wait {
  * has stalled or was abandoned, since the client may have repeated it elsewhere and gone on; and
  * everything behind a dropped request.  The caller still answers it. */
 bool conn_drops(struct conn *conn, uint64_t ticket, struct conn_wait wait);
-/* The client has waited for a data reply, and has replies on.  Such a client does not close on
- * purpose with requests unanswered. */
+/* The client is a library or has waited for a data reply, and has replies on.  Such a client does
+ * not close on purpose with requests unanswered. */
 bool conn_expects_replies(const struct conn *conn);
 /* Asks the kernel whether the client has closed, which may be hidden behind unread input.  A close
  * that is new gets this meaning, if the client expects replies. */

@@ -32,12 +32,16 @@ bool barring_will_switch(const struct conn *conn)
 }
 
 /* A write that could not be dropped if its client closed had better be answered at once.  But a
- * pool whose connections all wait opens more, which send no write while their greeting waits. */
+ * pool whose connections all wait opens more, which send no write while their greeting waits.
+ * A connection without data commands may be the one by which its client follows Sentinel. */
 static bool waits_for_switch(const struct request *request)
 {
     uint32_t id = request->command->id;
+    bool is_for_data =
+        conn_state(request->conn)->usage != CONN_USAGE_NONE ||
+        (request->command->flags & (COMMAND_READ | COMMAND_WRITE | COMMAND_TRANSACTION)) != 0;
     return barring_may_switch(request->conn) &&
-           (conn_expects_replies(request->conn) || id == COMMAND_ID_hello ||
+           ((is_for_data && conn_expects_replies(request->conn)) || id == COMMAND_ID_hello ||
             id == COMMAND_ID_auth || id == COMMAND_ID_select);
 }
 
