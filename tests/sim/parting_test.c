@@ -272,6 +272,23 @@ TEST(an_abandoned_first_transaction_may_be_a_claim_and_a_pop_is_none)
     }
 }
 
+/* A process exits with a transaction under way, as RQ does when another node has failed. */
+TEST(a_transaction_from_after_the_grace_period_is_no_claim)
+{
+    struct scene scene = scene_with(3, NULL, NULL);
+    struct machine *at = scene.nodes.first;
+    (void)client_at(&scene, at, take_job);
+    cut_off(&scene.nodes, at);
+    run_ms(&scene, 700);
+    hang_up(&scene, client_at(&scene, at, "MULTI\r\nINCR other\r\nEXEC\r\n"));
+    run_ms(&scene, 300);
+    CHECK(server_stats(at->minidb->server)->given_up > 0);
+    sim_net_heal(scene.nodes.world);
+    run_ms(&scene, 2 * (uint64_t)BACK_MS);
+    CHECK_EQ(count_of(&scene, "LLEN q\r\n"), 0);
+    scene_free(&scene);
+}
+
 /* The pop is answered long after the cut, and no request fails. */
 static int64_t returned_after_close(bool subscribes, bool closes, uint64_t after_ms)
 {

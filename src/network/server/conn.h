@@ -213,6 +213,9 @@ struct server {
     struct server_options options;
     struct parse_limits limits; /* of who is authenticated */
     struct server_stats stats;
+    /* See server_take_given_up. */
+    bool has_given_up;
+    uint32_t given_up_waited_ms;
     uint64_t now_ms;
     uint64_t next_id;
     bool has_resting; /* a connection may be */

@@ -64,9 +64,25 @@ void conn_judge_close(struct conn *conn, enum conn_close meaning)
     }
 }
 
+static void note_given_up(struct server *server, uint64_t waited_ms)
+{
+    server->stats.given_up++;
+    server->has_given_up = true;
+    server->given_up_waited_ms =
+        (uint32_t)min_u64(max_u64(server->given_up_waited_ms, waited_ms), UINT32_MAX);
+}
+
 void conn_note_given_up(struct conn *conn)
 {
-    conn->server->stats.given_up++;
+    note_given_up(conn->server, /* waited_ms= */ UINT32_MAX);
+}
+
+int64_t server_take_given_up(struct server *server)
+{
+    int64_t waited_ms = server->has_given_up ? (int64_t)server->given_up_waited_ms : -1;
+    server->has_given_up = false;
+    server->given_up_waited_ms = 0;
+    return waited_ms;
 }
 
 bool conn_may_await_claim(const struct conn *conn)
@@ -81,8 +97,9 @@ bool conn_may_await_claim(const struct conn *conn)
 
 void conn_end(struct conn *conn)
 {
-    if (conn_may_await_claim(conn)) {
-        conn_note_given_up(conn);
+    if (conn_may_await_claim(conn)) { /* A worker sends nothing while its claim is unanswered. */
+        uint64_t idle_ms = conn->server->now_ms - conn->info.active_ms;
+        note_given_up(conn->server, max_u64(idle_ms, conn_input_waited_ms(conn)));
     }
     conn->is_ended = true;
     if (conn->receipts != NULL) { /* A later reply could draw a reset, which would say nothing. */

@@ -53,8 +53,10 @@ struct redeliver_errand {
     /* Its latest attempt began at this time. */
     uint64_t sent_ms;
     /* A probe is late after `prompt_ms`.  A late one is in doubt until `verdict_ms`, so that the
-     * requests that have waited with it end too.  `given_up` is that of its arrivals. */
-    uint64_t prompt_ms, verdict_ms, given_up;
+     * requests that have waited with it end too. */
+    uint64_t prompt_ms, verdict_ms;
+    /* Since the pops, a request was given up that may be the claim of one. */
+    bool may_lack_claim;
     /* A claim may have come since this time.  At the last look, one may have been unanswered. */
     uint64_t popped_ms;
     bool awaits_claim;
@@ -159,7 +161,7 @@ static void probe_look(struct redeliver_errand *probe, uint64_t ages)
     if (probe->state != ERRAND_BETWEEN_PROBES) {
         return;
     }
-    if (is_owed || server_stats(dispatch->server)->given_up != probe->given_up) {
+    if (is_owed || probe->may_lack_claim) {
         probe->state = ERRAND_DUE;
     } else {
         probe_pass(probe);
@@ -170,7 +172,7 @@ static void probe_judge(struct redeliver_errand *probe)
 {
     /* Only a probe can be in doubt. */
     ASSERT(probe->verb == PROBE);
-    if (server_stats(probe->dispatch->server)->given_up != probe->given_up) {
+    if (probe->may_lack_claim) {
         probe->state = ERRAND_OVER;
         log_event(probe->dispatch->log, LOG_WARN, "jobs_in_doubt", LOG_SELDOM,
                   LOG_U64("jobs", probe->count), LOG_U64("partition", probe->partition));
@@ -311,9 +313,21 @@ static void errands_add(struct dispatch *dispatch, enum verb verb, struct arriva
             dispatch, verb, slice_make(names->data + first, end - first), slice_from(""));
         errand->popped_ms = pops->since_ms;
         errand->prompt_ms = probe_deadline_ms(errand);
-        errand->given_up = pops->given_up;
+        errand->may_lack_claim = server_stats(dispatch->server)->given_up != pops->given_up;
     }
     buffer_free(names);
+}
+
+/* A request that came after a pop's grace period is not its claim.  The last look may have been
+ * REDELIVER_SETTLE_MS ago, so the request may be that much older than it seems. */
+static void look_at_given_up(struct dispatch *dispatch)
+{
+    int64_t waited_ms = server_take_given_up(dispatch->server);
+    for (struct redeliver_errand *at = dispatch->redelivery.errands; waited_ms >= 0 && at != NULL;
+         at = at->next) {
+        uint64_t age_ms = dispatch->shard->timer_ms - at->since_ms;
+        at->may_lack_claim |= (uint64_t)waited_ms + REDELIVER_SETTLE_MS >= age_ms;
+    }
 }
 
 /* Only with several groups can a claim be slower than the probe behind it.  A node that stops
@@ -421,6 +435,7 @@ void redeliver_step(struct dispatch *dispatch)
         return;
     }
     redelivery->has_probed = false;
+    look_at_given_up(dispatch);
     if (now_ms >= redelivery->settle_ms) {
         redelivery->settle_ms = grid_next(now_ms, REDELIVER_SETTLE_MS);
         settle(dispatch);
