@@ -272,6 +272,27 @@ TEST(an_abandoned_first_transaction_may_be_a_claim_and_a_pop_is_none)
     }
 }
 
+/* The node stands still right after the worker has closed, or already before. */
+TEST(a_standstill_makes_no_abandoned_claim_seem_younger)
+{
+    for (uint32_t is_before = 0; is_before < 2; is_before++) {
+        struct scene scene = scene_with(3, NULL, NULL);
+        struct machine *at = scene.nodes.first;
+        (void)client_at(&scene, at, take_job);
+        cut_off(&scene.nodes, at);
+        struct sim_client *other = client_at(&scene, at, "MULTI\r\nINCR claims\r\nEXEC\r\n");
+        run_ms(&scene, 500);
+        hang_up(&scene, other);
+        run_ms(&scene, is_before ? 0 : 2);
+        sim_node_pause(at->node, 900 * (uint64_t)MS);
+        run_ms(&scene, 1000);
+        sim_net_heal(scene.nodes.world);
+        run_ms(&scene, 2 * (uint64_t)BACK_MS);
+        CHECK_EQ(count_of(&scene, "LLEN q\r\n"), 1);
+        scene_free(&scene);
+    }
+}
+
 /* A process exits with a transaction under way, as RQ does when another node has failed. */
 TEST(a_transaction_from_after_the_grace_period_is_no_claim)
 {
@@ -279,6 +300,7 @@ TEST(a_transaction_from_after_the_grace_period_is_no_claim)
     struct machine *at = scene.nodes.first;
     (void)client_at(&scene, at, take_job);
     cut_off(&scene.nodes, at);
+    (void)client_at(&scene, at, "GET unanswered\r\n"); /* So the node probes. */
     run_ms(&scene, 700);
     hang_up(&scene, client_at(&scene, at, "MULTI\r\nINCR other\r\nEXEC\r\n"));
     run_ms(&scene, 300);

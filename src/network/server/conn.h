@@ -213,9 +213,9 @@ struct server {
     struct server_options options;
     struct parse_limits limits; /* of who is authenticated */
     struct server_stats stats;
-    /* See server_take_given_up. */
+    /* See server_take_given_up.  The time is that of io_clock_ns, and may lie before its zero. */
     bool has_given_up;
-    uint32_t given_up_waited_ms;
+    int64_t given_up_sent_ms;
     uint64_t now_ms;
     uint64_t next_id;
     bool has_resting; /* a connection may be */

@@ -64,12 +64,19 @@ void conn_judge_close(struct conn *conn, enum conn_close meaning)
     }
 }
 
-static void note_given_up(struct server *server, uint64_t waited_ms)
+static int64_t clock_ms(const struct server *server)
 {
-    server->stats.given_up++;
+    return (int64_t)(io_clock_ns(server->io) / 1000000);
+}
+
+static void note_given_up(struct server *server, uint32_t waited_ms)
+{
+    int64_t sent_ms = clock_ms(server) - waited_ms;
+    if (!server->has_given_up || sent_ms < server->given_up_sent_ms) {
+        server->given_up_sent_ms = sent_ms;
+    }
     server->has_given_up = true;
-    server->given_up_waited_ms =
-        (uint32_t)min_u64(max_u64(server->given_up_waited_ms, waited_ms), UINT32_MAX);
+    server->stats.given_up++;
 }
 
 void conn_note_given_up(struct conn *conn)
@@ -79,10 +86,20 @@ void conn_note_given_up(struct conn *conn)
 
 int64_t server_take_given_up(struct server *server)
 {
-    int64_t waited_ms = server->has_given_up ? (int64_t)server->given_up_waited_ms : -1;
+    bool has_any = server->has_given_up;
     server->has_given_up = false;
-    server->given_up_waited_ms = 0;
-    return waited_ms;
+    return has_any ? clock_ms(server) - server->given_up_sent_ms : -1;
+}
+
+/* The age of a request is known only if it is the last input, and nothing has held its client. */
+static uint32_t claim_waited_ms(const struct conn *conn)
+{
+    if (conn->info.owed > 1 || conn_has_input(conn) || conn_has_asked_receipts(conn) ||
+        conn->info.close != CONN_CLOSE_UNSEEN) {
+        return UINT32_MAX;
+    }
+    uint64_t idle_ms = io_wall_ms(conn->server->io) - conn->info.active_ms;
+    return (uint32_t)min_u64(max_u64(idle_ms, conn_input_waited_ms(conn)), UINT32_MAX);
 }
 
 bool conn_may_await_claim(const struct conn *conn)
@@ -97,9 +114,8 @@ bool conn_may_await_claim(const struct conn *conn)
 
 void conn_end(struct conn *conn)
 {
-    if (conn_may_await_claim(conn)) { /* A worker sends nothing while its claim is unanswered. */
-        uint64_t idle_ms = conn->server->now_ms - conn->info.active_ms;
-        note_given_up(conn->server, max_u64(idle_ms, conn_input_waited_ms(conn)));
+    if (conn_may_await_claim(conn)) {
+        note_given_up(conn->server, claim_waited_ms(conn));
     }
     conn->is_ended = true;
     if (conn->receipts != NULL) { /* A later reply could draw a reset, which would say nothing. */

@@ -257,8 +257,8 @@ bool conn_expects_replies(const struct conn *conn);
 void conn_judge_close(struct conn *conn, enum conn_close meaning);
 /* Counts in server_stats.given_up. */
 void conn_note_given_up(struct conn *conn);
-/* Of the requests that were given up since the last call, this returns how long the oldest may have
- * waited, or -1 if there were none. */
+/* Of the requests that were given up since the last call, this returns how many milliseconds ago
+ * the oldest may have been sent, or -1 if there were none. */
 int64_t server_take_given_up(struct server *server);
 /* Whether any answer is owed that is not a blocking command's. */
 bool server_owes_answers(const struct server *server);

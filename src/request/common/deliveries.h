@@ -14,7 +14,7 @@
  * That moment is for libraries such as Celery and RQ, which tell the server that they have the job
  * before they run it, and drop the job if that fails.  They use other connections for that claim,
  * so no request can be recognised as one.  Instead a pop is left unsettled if the node was out of
- * touch with the key's leader right after it, and any request was given up meanwhile.  So it is if
+ * touch with the key's leader right after it, and a possible claim was given up.  So it is if
  * the node has disconnected its subscribers in that moment, and a worker may not have read its job.
  *
  * One rule covers every failure: a leader returns a record that nobody has settled or renewed for

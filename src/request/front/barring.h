@@ -18,7 +18,7 @@ enum bar {
     BAR_POPS = 1 << 0,
     /* A WATCH or MULTI waits if it would begin a transaction. */
     BAR_TRANSACTIONS = 1 << 1,
-    /* Clients that may follow Sentinel wait, except in a transaction or with a plain read. */
+    /* Data connections that may follow Sentinel wait, but not in a transaction or to read. */
     BAR_SWITCHING = 1 << 2,
     /* They wait with those too. */
     BAR_SWITCHED = 1 << 3,

@@ -318,8 +318,8 @@ static void errands_add(struct dispatch *dispatch, enum verb verb, struct arriva
     buffer_free(names);
 }
 
-/* A request that came after a pop's grace period is not its claim.  The last look may have been
- * REDELIVER_SETTLE_MS ago, so the request may be that much older than it seems. */
+/* A request that came after a pop's grace period is not its claim.  One look more is allowed for,
+ * since a lost job is worse than a repeated one. */
 static void look_at_given_up(struct dispatch *dispatch)
 {
     int64_t waited_ms = server_take_given_up(dispatch->server);

@@ -14,7 +14,7 @@
  *   late                    yes                                    left to be returned
  *
  * So a client whose requests fail for reasons of its own makes nobody's jobs run twice.  Nor does
- * one that leaves with a request that it sent after the pop's grace period.  What is prompt follows
+ * one that merely closes after an EXEC from after the pop's grace period.  What is prompt follows
  * from how long such writes have lately taken, so a slow disk or link is no failure.
  *
  * In one group, a claim that came before the probe is answered before it.  With several, it may
