@@ -9,6 +9,7 @@ import functools
 import os
 import pathlib
 import shutil
+import re
 import signal
 import sys
 import tempfile
@@ -166,7 +167,14 @@ def read(run, parked):
     for client in run.clients if steps else ():
         client.read()
     return Reading(steps, run.ended, run.clients, lambda port: run.system.at_port(port).name,
-                   parked)
+                   parked, [*doubts_of(run.system)])
+
+
+def doubts_of(system):
+    offset = now() - time.time() * 1e6
+    for log in pathlib.Path(system.directory).glob("*.log"):
+        for then in re.findall(r"time=(\S+) \S+ event=jobs_in_doubt", log.read_text("latin-1")):
+            yield datetime.datetime.fromisoformat(then).timestamp() * 1e6 + offset, log.stem
 
 
 def clock(at):

@@ -23,6 +23,8 @@ MOVE_US = 5_000_000
 HANDOVER_US = 1_000_000
 # A lock of BullMQ lasts ten seconds (loads.mjs).  This is that time without its two edges.
 LOCK_US = range(500_000, 9_000_000)
+# A node has decided about a pop by then, if a new leader has been elected meanwhile.
+DOUBT_US = 2_000_000
 
 
 def moves_of(lines, load):
@@ -62,10 +64,14 @@ class Notice:
 
 class Reading:
     """clients have a `name`, a `library` and `lines`; node_at gives the name of a port's node;
-    parked is the text of the jobs that Celery or RQ keeps outside their queue."""
+    parked is the text of the jobs that Celery or RQ keeps outside their queue; doubts are the
+    times at which nodes have logged `jobs_in_doubt`, each with the node's name."""
 
-    def __init__(self, steps, ended, clients, node_at, parked=""):
+    def __init__(self, steps, ended, clients, node_at, parked="", doubts=()):
         self.steps, self.ended, self.node_at, self.parked = steps, ended, node_at, parked
+        self.doubts = doubts
+        self.steps_with_exits = {self.step_at(line.at) for one in clients for line in one.lines
+                                 if (line.kind, line.load) == ("stuck", "process")}
         self.notices = []
         # For each step and value of is_own, this is the longest pause in seconds, and whose it was.
         self.pauses = collections.defaultdict(lambda: (0.0, ""))
@@ -101,8 +107,16 @@ class Reading:
         if step := self.step_at(first_at):
             name = sender.name if sender.name in step.own else client.name
             has_moved = load == "worker" and name in step.served and first_at < step.struck
-            self.notices.append(
-                Notice(step, first_at, name, name in step.own or has_moved, "doubled", load, text))
+            is_own = name in step.own or has_moved
+            if load == "worker" and not is_own and self.is_doubted(client, step, first_at):
+                text += ", since a process has exited during its claim"
+            self.notices.append(Notice(step, first_at, name, is_own, "doubled", load, text))
+
+    def is_doubted(self, client, step, arrived):
+        """The client's node has logged that it lets jobs go back, and some process has exited."""
+        return step in self.steps_with_exits and any(
+            0 < at - arrived < DOUBT_US and client.name.endswith((f"@{node}", "@sentinel"))
+            for at, node in self.doubts)
 
     def read_reports(self, client):
         for line in client.lines:

@@ -133,6 +133,20 @@ class Judge(harness.TestCase):
             notices = Reading([step], 200, [client], "n{}".format).notices
             self.assertEqual([one.is_own for one in notices], [is_own])
 
+    def test_a_job_may_go_back_only_if_its_node_doubts_it_and_a_process_has_exited(self):
+        exits, doubt = [Line(140, "stuck", "process", 140, "")], (120, "n1")
+        for event, others, doubts, is_allowed in (
+                ("leader-crash", exits, [doubt], True), ("leader-crash", [], [doubt], False),
+                ("leader-crash", exits, [(120, "n3")], False),
+                ("leader-stop", exits, [doubt], False),
+                ("leader-crash", exits, [(103, "n1"), (3_000_000, "n1")], False)):
+            lines = [Line(at, "got", "worker", 1, "me@n1") for at in (104, 150)]
+            clients = [types.SimpleNamespace(name="me@n1", library="", lines=lines),
+                       types.SimpleNamespace(name="rq@n2", library="rq", lines=others)]
+            notice, *_ = Reading([Step(event, 1, 100, "n2", struck=105)], 200, clients,
+                                 "n{}".format, doubts=doubts).notices
+            self.assertEqual((notice.kind, bool(rules.rule_for(notice))), ("doubled", is_allowed))
+
     def test_bullmq_may_repeat_a_job_only_if_its_node_was_away_for_the_whole_lock(self):
         first, again = ((at, "got", "worker", 1, "bullmq@n1") for at in (2, 16))
         stalled, served = (16, "stalled", "worker", 1, None), (8, "got", "worker", 7, "bullmq@n1")
