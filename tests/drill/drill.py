@@ -134,10 +134,10 @@ def drill(system, times, options, kept, readings, failures):
                 raise
             traceback.print_exc()
         finally:
-            reading = readings[system.name] = read(run, parked)
-            (directory / "notices.txt").write_text("\n".join([*report.details(reading, clock), ""]))
             for log in pathlib.Path(system.directory).glob("*.log"):
                 shutil.copy(log, directory)
+            reading = readings[system.name] = read(run, parked)
+            (directory / "notices.txt").write_text("\n".join([*report.details(reading, clock), ""]))
 
 
 def await_jobs(run):

@@ -38,7 +38,8 @@ net.createConnection = (...options) => {
     };
     socket.once("close", () => subscribed.delete(socket));
     return socket.once("connect", () => {
-        const [opened, port] = [now(), socket.remotePort];
+        // A socket that was reset at once no longer knows its remote port.
+        const [opened, port] = [now(), Number(options[0].port)];
         let isNoted = false;
         const closed = () => {
             if (!isNoted && !socket.writableEnded) note("closed", "connection", opened, port);
