@@ -116,6 +116,12 @@ int io_socket_descriptor(struct io *io, struct io_socket *socket)
     return 9;
 }
 
+uint64_t io_wall_ms(struct io *io)
+{
+    (void)io;
+    return 0;
+}
+
 uint32_t io_socket_silent_ms(struct io *io, struct io_socket *socket)
 {
     (void)io, (void)socket;
