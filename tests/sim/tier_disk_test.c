@@ -307,7 +307,6 @@ TEST(writes_wait_for_snapshots_that_fall_behind)
     }
 }
 
-/* It waits for a read, or for a snapshot.  The disk is not so slow that others lead instead. */
 /* With one of these delays the value arrives between two attempts. */
 TEST(a_transaction_that_gave_way_to_a_disk_finds_its_value_when_it_returns)
 {
@@ -333,6 +332,7 @@ TEST(a_transaction_that_gave_way_to_a_disk_finds_its_value_when_it_returns)
     end_well(&nodes);
 }
 
+/* It waits for a read, or for a snapshot.  The disk is not so slow that others lead instead. */
 TEST(a_transaction_that_waits_for_a_disk_keeps_no_locks_in_other_groups)
 {
     for (uint32_t is_behind = 0; is_behind < 2; is_behind++) {
@@ -363,6 +363,34 @@ TEST(a_transaction_that_waits_for_a_disk_keeps_no_locks_in_other_groups)
         CHECK(hears(asked, "*2\r\n:5\r\n:4\r\n"));
         end_well(&nodes);
     }
+}
+
+/* The second comes at each moment of the first one's attempts, and needs no slow disk. */
+TEST(a_transaction_that_returns_to_a_disk_starves_no_other)
+{
+    struct several nodes = TIERED(11, 4, "groups", "16");
+    struct machine *asked = nodes.machines[0], *home = nodes.machines[1];
+    struct machine *slow = nodes.machines[2], *other = nodes.machines[3];
+    char near[16], far[16], beside[16], line[96];
+    key_find(home, NULL, near);
+    key_find(slow, NULL, far);
+    key_find(other, NULL, beside);
+    for (uint32_t later_ms = 1; later_ms < 600; later_ms += 37) {
+        (void)snprintf(line, sizeof(line), "MSET %s ant %s bee %s cat", near, far, beside);
+        CHECK(replies(asked, line, "+OK"));
+        cool_all(&nodes);
+        CHECK(replies(slow, "FAULT DISK DELAY 1200", "+OK"));
+        (void)snprintf(line, sizeof(line), "EXEC 3 APPEND %s s 2 GET %s", near, far);
+        begin_saying(asked, line);
+        wait_ms(&nodes, later_ms);
+        (void)snprintf(line, sizeof(line), "EXEC 3 APPEND %s s 3 APPEND %s s", near, beside);
+        begin_saying(home, line);
+        CHECK(begins(heard(home, 500), "*2\r\n:4\r\n:4\r\n"));
+        CHECK(replies(slow, "FAULT DISK DELAY 0", "+OK"));
+        CHECK(hears(asked, "*2\r\n:5\r\n$3\r\nbee\r\n"));
+        wait_ms(&nodes, 1500);
+    }
+    end_well(&nodes);
 }
 
 /* The first waits until the disk is found slow.  The transaction comes after that. */

@@ -113,6 +113,16 @@ bool job_awaits_disk(struct participant *participant, struct job *job)
     return true;
 }
 
+/* After a whole patience, those that wait for the transaction's other locks would take them for
+ * stuck and leave, just as they are released.  Each attempt could then pass them again. */
+bool job_should_leave_disk(const struct participant *participant, const struct job *job)
+{
+    const struct shard *shard = participant->shard;
+    uint32_t patience_ms = lock_patience_ms(shard) / (MUTANT(MUT_DISK_IS_LEFT_LATE) ? 1 : 2);
+    return job_gives_way(job) && shard->timer_ms - job->since_ms >= patience_ms &&
+           !MUTANT(MUT_LOCKS_KEPT_FOR_DISK);
+}
+
 /* The next attempt asks for what is cold then.  Values that arrive while the transaction rests have
  * to stay, or each attempt would read them anew. */
 enum job_outcome job_leave_disk(struct participant *participant, const struct job *job)

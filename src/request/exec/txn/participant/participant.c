@@ -110,14 +110,15 @@ static enum job_outcome job_begin(struct participant *participant, struct job *j
         UNLIKELY(shard->tier != NULL) && is_taken && job_awaits_disk(participant, job);
     enum job_outcome outcome =
         is_taken && !awaits_disk ? halves[job->step.kind].begin(participant, job) : JOB_WAITS;
+    if (UNLIKELY(awaits_disk) && job_should_leave_disk(participant, job)) {
+        return job_leave_disk(participant, job);
+    }
     /* A LOCK that is sent again has lost its place, and would wound those that have taken it. */
     uint64_t patience_ms =
         lock_patience_ms(shard) * (uint64_t)(job->is_behind_shared ? QUEUED_PATIENCES : 1);
     if (outcome == JOB_WAITS && job->step.kind != STEP_DECIDE &&
         shard->timer_ms - job->since_ms >= patience_ms) {
-        return awaits_disk && job_gives_way(job) && !MUTANT(MUT_LOCKS_KEPT_FOR_DISK)
-                   ? job_leave_disk(participant, job)
-                   : job_say(participant, job, STEP_AGAIN);
+        return job_say(participant, job, STEP_AGAIN);
     }
     return outcome;
 }

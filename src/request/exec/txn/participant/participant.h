@@ -201,10 +201,12 @@ const char *operations_run(struct participant *participant, uint32_t partition,
 bool operations_are_hidden(struct participant *participant, uint32_t partition,
                            const struct step *step);
 
-/* cold.c; both need shard->tier.  Asks for the step's cold values, and returns the ticket. */
+/* cold.c; all need shard->tier.  Asks for the step's cold values, and returns the ticket. */
 uint32_t step_read_cold(struct participant *participant, const struct step *step);
 /* For those, or for snapshots that are behind. */
 bool job_awaits_disk(struct participant *participant, struct job *job);
+/* Whether it has waited long enough, and may give way. */
+bool job_should_leave_disk(const struct participant *participant, const struct job *job);
 /* Instead of waiting on: answers STEP_STUCK. */
 enum job_outcome job_leave_disk(struct participant *participant, const struct job *job);
 
