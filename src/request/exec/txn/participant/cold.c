@@ -7,6 +7,7 @@
 #include "request/exec/txn/participant/participant.h"
 
 #include "base/mutant.h"
+#include "base/order.h"
 #include "db/room.h"
 #include "partition/tier/tier.h"
 #include "partition/tier/wants.h"
@@ -105,6 +106,7 @@ bool job_awaits_disk(struct participant *participant, struct job *job)
         job_read_cold(participant, job);
     }
     if (tier_is_read(tier, job->cold_ticket)) {
+        job->had_disk_ms = participant->shard->timer_ms;
         return false;
     }
     if (!tier_is_slow(tier) || !job_gives_way(job)) { /* many reads: it would begin them anew */
@@ -119,7 +121,8 @@ bool job_should_leave_disk(const struct participant *participant, const struct j
 {
     const struct shard *shard = participant->shard;
     uint32_t patience_ms = lock_patience_ms(shard) / (MUTANT(MUT_DISK_IS_LEFT_LATE) ? 1 : 2);
-    return job_gives_way(job) && shard->timer_ms - job->since_ms >= patience_ms &&
+    return job_gives_way(job) &&
+           shard->timer_ms - max_u64(job->since_ms, job->had_disk_ms) >= patience_ms &&
            !MUTANT(MUT_LOCKS_KEPT_FOR_DISK);
 }
 

@@ -112,6 +112,7 @@ struct job {
     struct replica *replica;
     uint32_t partition, range;
     uint64_t term, since_ms;
+    uint64_t had_disk_ms; /* when it was last found not to wait for the disk */
     uint64_t index;
     bool is_begun;
     bool is_cancelled;   /* its transaction was aborted */
