@@ -342,6 +342,39 @@ TEST(values_stay_until_their_request_has_run)
     end_well(&nodes);
 }
 
+/* The write finds its value in memory, and waits for the followers while a reader pushes. */
+TEST(a_value_stays_for_a_write_that_found_it_about_to_leave)
+{
+    enum { COUNT = 1600, ROOM = 1 << 20, READ = 1504 };
+    struct several nodes = tiered(19, 3);
+    struct machine *machine = nodes.leader;
+    char line[32];
+    items_put(machine, 0, COUNT, 0);
+    cool_all(&nodes);
+    set_room(machine, ROOM);
+    for (uint32_t at = 0; at < READ; at += ITEMS_AT_ONCE) {
+        CHECK(items_are(machine, at, at + ITEMS_AT_ONCE, 0, "ANY"));
+        wait_ms(&nodes, 10);
+    }
+    const struct unloader *unloader = &tier_on(machine)->unloader;
+    uint64_t oldest = unloader->queue[unloader->head & (unloader->capacity - 1)].hash;
+    for (uint32_t i = 0; i < READ; i++) {
+        (void)snprintf(line, sizeof(line), "item:%u", i);
+        if (keyspace_hash(&machine->minidb->shard.keyspace, slice_from(line)) == oldest) {
+            (void)snprintf(line, sizeof(line), "EXPIRE item:%u 1000", i);
+            break;
+        }
+    }
+    CHECK(replies(nodes.first, "FAULT DISK DELAY 100", "+OK"));
+    CHECK(replies(nodes.second, "FAULT DISK DELAY 100", "+OK"));
+    begin_saying(machine, line);
+    struct sim_client *writer = switch_to(machine, NULL);
+    CHECK(items_are(machine, READ, READ + ITEMS_AT_ONCE, 0, "ANY"));
+    sim_client_close(switch_to(machine, writer));
+    CHECK(heard(machine, 0)[0] == '\0' && hears(machine, ":1\r\n"));
+    end_well(&nodes);
+}
+
 /* ── what happens meanwhile ──────────────────────────────────────────────────────────────────── */
 
 /* Its value leaves between the queueing and EXEC, which has no keys of its own. */

@@ -19,6 +19,7 @@ enum {
     GHOSTS_MIN = 64,
     STEP_ENTRIES = 4096, /* that the hand passes in one turn: some hundred microseconds */
     QUEUE_ENTRY_COST = 8,
+    WATCHED_PER_TAKE = 4,
     OVERDRAFT_MS = 20, /* after a request's last read: a leader may have to be confirmed */
     REVOLUTIONS = 3,   /* the first may begin anywhere, and the second only finds values used */
 };
@@ -87,6 +88,16 @@ static void queue_grow(struct unloader *unloader)
     unloader->capacity = capacity;
 }
 
+static void queue_put(struct unloader *unloader, struct on_probation value)
+{
+    if (unloader->tail - unloader->head == unloader->capacity) {
+        queue_grow(unloader);
+    }
+    ASSERT(unloader->tail - unloader->head < unloader->capacity);
+    unloader->queue[unloader->tail++ & (unloader->capacity - 1)] = value;
+    unloader->queue_bytes += value.bytes;
+}
+
 void unloader_note_load(struct unloader *unloader, struct cold_key key, uint64_t bytes,
                         uint32_t ticket)
 {
@@ -95,21 +106,41 @@ void unloader_note_load(struct unloader *unloader, struct cold_key key, uint64_t
         unloader->returns++;
         return;
     }
-    if (MUTANT(MUT_SCAN_DISPLACES)) {
-        return;
+    if (!MUTANT(MUT_SCAN_DISPLACES)) {
+        queue_put(unloader, (struct on_probation){ key.hash, key.partition, (uint32_t)bytes, ticket,
+                                                   (uint32_t)unloader->shard->timer_ms });
     }
-    if (unloader->tail - unloader->head == unloader->capacity) {
-        queue_grow(unloader);
+}
+
+static bool take_use(const struct unloader *unloader, struct on_probation value)
+{
+    struct kv *kv = kv_with_saved(unloader, value.partition);
+    return kv != NULL && kv_take_use(kv, value.hash);
+}
+
+/* The use for which a value was read must not count, or it would pass values whose request has yet
+ * to run.  So uses are forgotten in the middle of the queue, but not before that request has had
+ * its time, and at the latest at the head. */
+static void watch_more(struct unloader *unloader)
+{
+    size_t middle = unloader->head + (unloader->tail - unloader->head) / 2;
+    for (uint32_t i = 0; i < WATCHED_PER_TAKE && unloader->watched_end <= middle; i++) {
+        struct on_probation next =
+            unloader->queue[unloader->watched_end & (unloader->capacity - 1)];
+        uint32_t age_ms = (uint32_t)unloader->shard->timer_ms - next.loaded_ms;
+        if (unloader->watched_end > unloader->head && age_ms < OVERDRAFT_MS) {
+            break;
+        }
+        (void)take_use(unloader, next);
+        unloader->watched_end++;
     }
-    ASSERT(unloader->tail - unloader->head < unloader->capacity);
-    unloader->queue[unloader->tail++ & (unloader->capacity - 1)] =
-        (struct on_probation){ key.hash, key.partition, (uint32_t)bytes, ticket };
-    unloader->queue_bytes += bytes;
+    ASSERT(unloader->head < unloader->watched_end && unloader->watched_end <= unloader->tail);
 }
 
 static struct on_probation queue_take(struct unloader *unloader)
 {
     ASSERT(unloader->head != unloader->tail);
+    watch_more(unloader);
     struct on_probation first = unloader->queue[unloader->head++ & (unloader->capacity - 1)];
     ASSERT(first.bytes <= unloader->queue_bytes);
     unloader->queue_bytes -= first.bytes;
@@ -119,6 +150,10 @@ static struct on_probation queue_take(struct unloader *unloader)
 static uint64_t unload_first(struct unloader *unloader)
 {
     struct on_probation first = queue_take(unloader);
+    if (take_use(unloader, first) && !MUTANT(MUT_WANTED_VALUE_LEAVES)) {
+        queue_put(unloader, first);
+        return 0;
+    }
     struct kv *kv = kv_with_saved(unloader, first.partition);
     struct guard guard = guard_of(unloader, first.partition);
     uint64_t freed = kv != NULL ? kv_unload(kv, first.hash, &guard.shared) : 0;

@@ -4,6 +4,8 @@
  * A value that comes from disk is on *probation*, in a queue of up to an eighth of the room.
  * When it leaves from there its key is remembered for a while, and if it comes again within that it
  * skips the queue.  So a scan passes through the queue, and displaces nothing else (as in S3-FIFO).
+ * A value that is wanted in the second half of the queue goes through it once more: its request has
+ * found it in memory, and would have to read it on the spot.
  *
  * Only when the queue is short does the hand of a clock go over all keys, and take the values that
  * nobody has used since it last came by.
@@ -24,9 +26,11 @@ struct unloader {
     struct on_probation {
         uint64_t hash;
         uint32_t partition, bytes;
-        uint32_t ticket; /* that it was read for; 0: none */
-    } * queue;           /* owned ring */
+        uint32_t ticket;    /* that it was read for; 0: none */
+        uint32_t loaded_ms; /* the low bits of timer_ms */
+    } * queue;              /* owned ring */
     size_t head, tail, capacity;
+    size_t watched_end; /* from the head up to here, a use counts */
     uint64_t queue_bytes;
     uint32_t *ghosts; /* owned: bits of the hashes that have left the queue, by other bits */
     size_t ghosts_count;

@@ -248,6 +248,20 @@ static uint64_t unload_picked(struct kv *kv, const struct picked *picked,
     return bytes;
 }
 
+static bool is_saved_and_used(struct picked *picked, const struct kv_entry *entry)
+{
+    bool is_used = (kv_entry_flags(entry) & KV_ENTRY_REFERENCED) != 0;
+    return is_saved_and_idle(picked, entry) && is_used;
+}
+
+bool kv_take_use(struct kv *kv, uint64_t hash)
+{
+    struct picked picked;
+    picked_begin(&picked, kv, is_saved_and_used);
+    pick_hash(&picked, hash);
+    return picked.count > 0;
+}
+
 uint64_t kv_unload(struct kv *kv, uint64_t hash, const struct kv_guard *guard)
 {
     struct picked picked;

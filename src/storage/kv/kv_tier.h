@@ -92,6 +92,8 @@ struct kv_guard {
     bool (*is_held)(const struct kv_guard *guard, uint64_t hash);
 };
 
+/* Whether a saved value with this hash was used since the last call, or since the hand came by. */
+bool kv_take_use(struct kv *kv, uint64_t hash);
 /* The saved values with this hash.  These three return how many bytes have become cold. */
 uint64_t kv_unload(struct kv *kv, uint64_t hash, const struct kv_guard *guard);
 /* The hand of a clock passes some hundred entries from *position on, and moves it (0: all were
@@ -108,8 +110,8 @@ void kv_unload_saved(struct kv *kv, const struct kv_guard *guard);
 /* ── loading ─────────────────────────────────────────────────────────────────────────────────── */
 
 bool kv_is_cold(const struct kv *kv, struct slice key, uint64_t hash);
-/* The same, for a request that may first wait for other values.  If this one is in memory, the hand
- * spares it once, since the request would have to read it on the spot. */
+/* The same, for a request that may first wait for other values.  If this one is in memory, it is
+ * spared once, since the request would have to read it on the spot. */
 bool kv_wants_load(struct kv *kv, struct slice key, uint64_t hash);
 /* Returns what the cold values with this hash would take in memory; 0: there is none. */
 uint64_t kv_cold_bytes(const struct kv *kv, uint64_t hash);
