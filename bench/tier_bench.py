@@ -206,11 +206,10 @@ def reads(memory: int) -> None:
 def counted(what: str, nodes: list[Server]) -> Iterator[None]:
     def count(name: str) -> int:
         return sum(figure(node, "tier", name) for node in nodes)
-    unload(nodes)
     all_before, blocked_before = count("cold_reads"), count("cold_reads_blocking")
     yield
     total, blocked = count("cold_reads") - all_before, count("cold_reads_blocking") - blocked_before
-    print(f"{what}: {100 * blocked / total:.2f} % of {total:,} reads block", flush=True)
+    print(f"{what}: {blocked:,} of {total:,} reads block", flush=True)
 
 
 def bullmq(node: Server, what: str) -> None:
@@ -220,19 +219,20 @@ def bullmq(node: Server, what: str) -> None:
 
 
 def blocking(memory: int) -> None:
-    name, keys = name_of(), 50_000
+    name, keys = name_of(), keys_in(memory)
     script = "return redis.call('APPEND', KEYS[1], redis.call('STRLEN', KEYS[2]))"
-    with cluster_bench.cluster_of(3, *limits(memory), has_slot_port=False) as nodes:
+    with cluster_bench.cluster_of(3, *limits(memory), *PATIENT, has_slot_port=False) as nodes:
         fill(nodes[0], name, keys)
-        with counted("declared keys", nodes):
+        with counted("declared keys, while others leave a full memory", nodes):
             for node in nodes:
                 for words in (["GET", name], ["APPEND", name, "x"], ["MGET", name, name],
                               ["EXPIRE", name, "9999"], ["EVAL", script, "2", name, name]):
-                    servers.load(node, words, 1600, 4, keys)
+                    servers.load(node, words, 16_000, 4, keys)
         if not os.path.isdir(os.path.join(servers.ROOT, "build/node")):
             print("BullMQ is skipped: `tools/deps.sh test` installs it.")
             return
         bullmq(nodes[0], "add")
+        unload(nodes)
         with counted("BullMQ drains a cold backlog", nodes):
             bullmq(nodes[0], "drain")
 
