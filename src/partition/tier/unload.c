@@ -140,8 +140,8 @@ static void watch_more(struct unloader *unloader)
 static struct on_probation queue_take(struct unloader *unloader)
 {
     ASSERT(unloader->head != unloader->tail);
-    watch_more(unloader);
     struct on_probation first = unloader->queue[unloader->head++ & (unloader->capacity - 1)];
+    unloader->watched_end = max_u64(unloader->watched_end, unloader->head);
     ASSERT(first.bytes <= unloader->queue_bytes);
     unloader->queue_bytes -= first.bytes;
     return first;
@@ -149,6 +149,7 @@ static struct on_probation queue_take(struct unloader *unloader)
 
 static uint64_t unload_first(struct unloader *unloader)
 {
+    watch_more(unloader);
     struct on_probation first = queue_take(unloader);
     if (take_use(unloader, first) && !MUTANT(MUT_WANTED_VALUE_LEAVES)) {
         queue_put(unloader, first);

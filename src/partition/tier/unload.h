@@ -4,7 +4,7 @@
  * A value that comes from disk is on *probation*, in a queue of up to an eighth of the room.
  * When it leaves from there its key is remembered for a while, and if it comes again within that it
  * skips the queue.  So a scan passes through the queue, and displaces nothing else (as in S3-FIFO).
- * A value that is wanted in the second half of the queue goes through it once more: its request has
+ * A value that is wanted in the second half of the queue goes through it again: its request has
  * found it in memory, and would have to read it on the spot.
  *
  * Only when the queue is short does the hand of a clock go over all keys, and take the values that

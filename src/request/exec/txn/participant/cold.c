@@ -106,7 +106,6 @@ bool job_awaits_disk(struct participant *participant, struct job *job)
         job_read_cold(participant, job);
     }
     if (tier_is_read(tier, job->cold_ticket)) {
-        job->had_disk_ms = participant->shard->timer_ms;
         return false;
     }
     if (!tier_is_slow(tier) || !job_gives_way(job)) { /* many reads: it would begin them anew */
@@ -116,7 +115,8 @@ bool job_awaits_disk(struct participant *participant, struct job *job)
 }
 
 /* After a whole patience, those that wait for the transaction's other locks would take them for
- * stuck and leave, just as they are released.  Each attempt could then pass them again. */
+ * stuck and leave, just as they are released.  Each attempt could then pass them again.  The time
+ * counts from when the disk is known to be slow, so only the first attempt stays longer. */
 bool job_should_leave_disk(const struct participant *participant, const struct job *job)
 {
     const struct shard *shard = participant->shard;

@@ -108,6 +108,7 @@ static enum job_outcome job_begin(struct participant *participant, struct job *j
     bool is_taken = replica_takes_steps(shard, job->replica) && !is_slowed;
     bool awaits_disk =
         UNLIKELY(shard->tier != NULL) && is_taken && job_awaits_disk(participant, job);
+    job->had_disk_ms = awaits_disk ? job->had_disk_ms : shard->timer_ms;
     enum job_outcome outcome =
         is_taken && !awaits_disk ? halves[job->step.kind].begin(participant, job) : JOB_WAITS;
     if (UNLIKELY(awaits_disk) && job_should_leave_disk(participant, job)) {
