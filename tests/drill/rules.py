@@ -40,7 +40,8 @@ EXCEPTIONS = [
          client="node-redis@sentinel"),
     Rule("doubled worker: .* a process has exited during its claim",
          "An EXEC that a dying process abandons during an election may be the claim on a job of "
-         "that moment. The node cannot know whose it was, so the job goes back.", event="crash"),
+         "that moment. Claims come on other connections than pops, so no server can know whose it "
+         "was, and the job goes back.", event="crash"),
     Rule("lost watch: EXEC ignores .* over a second",
          "All clients wait while a master lets transactions end, so that has a limit. node-redis "
          "then sends MULTI and EXEC to the new master, without their WATCH.",

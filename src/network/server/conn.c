@@ -35,6 +35,7 @@ void conn_open(struct server *server, struct io_socket *socket, enum port_kind k
     conn->server = server;
     conn->socket = socket;
     conn->info.id = ++server->next_id;
+    conn->doubts_seen = server->doubts;
     conn->info.login.authenticated = !server->options.auth_required;
     conn->info.login.is_checked = server->options.is_default_checked;
     conn->info.port_kind = (uint8_t)kind;

@@ -170,6 +170,7 @@ struct conn {
     size_t output_room; /* unsent output at which no further request runs; stays during a pass */
 
     struct conn_receipts *receipts; /* owned (receipt.c); NULL: none was asked for yet */
+    uint64_t doubts_seen; /* the server's `doubts` when it opened, or last asked for one */
     /* That look has first found an answer below these tickets missing (server_look_at_claims). */
     uint64_t owed_tickets, owed_look;
 
@@ -242,6 +243,10 @@ struct server {
     struct conn *ticked;        /* where server_tick goes on; NULL: at the first */
     struct conn **buckets;      /* hash table of the open connections by address */
     uint32_t buckets_count;     /* a power of two */
+
+    /* receipts_doubt was called so often, and its last call holds until that time. */
+    uint64_t doubts, doubted_until_ms;
+    bool has_doubted; /* since the last look at the receipts */
 
     /* server_memory.c */
     uint64_t share_bytes; /* what one connection may hold right now */

@@ -20,8 +20,8 @@ struct conn_receipts {
     bool is_silent; /* the client's machine, at the last look */
     /* Its latest receipt has been answered for so many looks. */
     uint32_t looks;
-    /* The receipts for tickets below this are doubted until that time (receipts_doubt). */
-    uint64_t doubted_tickets, doubted_until_ms;
+    /* A doubt that the connection has seen is of the tickets below this (receipts_doubt). */
+    uint64_t doubted_tickets;
     /* Until this time, a reset says that the last reply was not read (receipts_await_reset). */
     uint64_t resets_until_ms;
     /* The node closes the socket, so no reset can be seen any more. */
@@ -71,6 +71,10 @@ void receipt_ask(struct receipt *receipt, const struct receipt_calls *calls, str
                  uint64_t ticket)
 {
     receipts_open(conn);
+    if (UNLIKELY(conn->doubts_seen != conn->server->doubts)) {
+        conn->doubts_seen = conn->server->doubts;
+        conn->receipts->doubted_tickets = conn_tickets(conn) + 1;
+    }
     *receipt = (struct receipt){ .calls = calls, .conn = conn, .ticket = ticket };
     list_push(&conn->receipts->owed, &receipt->in_conn);
     conn->receipts->count++;
@@ -96,8 +100,9 @@ static enum reading reading_of(const struct conn_receipts *all, struct io_unacke
     if (all->count > 1 || all->looks >= DOUBT_LOOKS) {
         return READING_DONE;
     }
-    if (UNLIKELY(now_ms < all->doubted_until_ms) &&
-        receipt_at(all->placed.next)->ticket < all->doubted_tickets) {
+    if (UNLIKELY(now_ms < conn->server->doubted_until_ms) &&
+        (conn->doubts_seen != conn->server->doubts ||
+         receipt_at(all->placed.next)->ticket < all->doubted_tickets)) {
         return conn_is_gone(conn) ? READING_DROPPED : READING_IN_DOUBT;
     }
     if (LIKELY(now_ms >= all->resets_until_ms)) {
@@ -161,18 +166,22 @@ bool conn_has_fewer_receipts(struct conn *conn, uint32_t count)
     return conn->receipts == NULL || conn->receipts->count < count;
 }
 
+/* A node that is cut off calls this for every subscriber that tries again.  Receipts end at the
+ * looks, so one walk between two of them finds the workers that have none. */
 void receipts_doubt(const struct conn *subscriber)
 {
     struct server *server = subscriber->server;
-    for (struct conn *conn = NULL; (conn = server_next_conn(server, conn)) != NULL;) {
-        if ((conn->receipts != NULL || conn->info.waiter != NULL) &&
-            !MUTANT(MUT_RECEIPTS_UNDOUBTED)) {
-            receipts_open(conn);
-            conn->receipts->doubted_tickets = conn_tickets(conn) + 1;
-            conn->receipts->doubted_until_ms = server->now_ms + POP_DOUBT_MS;
-            server->stats.late_doubts += conn->receipts->count == 0 && conn->info.owed == 0;
-        }
+    if (MUTANT(MUT_RECEIPTS_UNDOUBTED)) {
+        return;
     }
+    server->doubts++;
+    server->doubted_until_ms = server->now_ms + POP_DOUBT_MS;
+    for (struct conn *conn = NULL;
+         !server->has_doubted && (conn = server_next_conn(server, conn)) != NULL;) {
+        server->stats.late_doubts +=
+            conn->receipts != NULL && conn->receipts->count == 0 && conn->info.owed == 0;
+    }
+    server->has_doubted = true;
 }
 
 void receipts_await_reset(struct conn *conn)
@@ -190,6 +199,7 @@ bool server_awaits_receipts(const struct server *server)
 
 void server_collect_receipts(struct server *server)
 {
+    server->has_doubted = false;
     for (struct list *at = server->receipts.next, *next = NULL; at != &server->receipts;
          at = next) {
         next = at->next;

@@ -39,17 +39,17 @@ void receipt_ask(struct receipt *receipt, const struct receipt_calls *calls, str
 void receipt_cancel(struct receipt *receipt);
 /* It is answered, and nothing says that the client's machine is gone: it is only slow to read. */
 bool receipt_is_under_way(const struct receipt *receipt);
-/* Whether it has ever had one or was doubted, as only a worker's connection is. */
+/* Whether it has ever had one or awaited a reset, as only a worker's connection is. */
 bool conn_has_asked_receipts(const struct conn *conn);
 /* So many of its receipts are for requests that are unanswered. */
 uint32_t conn_owed_receipts(const struct conn *conn);
 /* Whether the connection has fewer receipts than that, after a look at its socket if need be. */
 bool conn_has_fewer_receipts(struct conn *conn, uint32_t count);
 
-/* The node disconnects its subscribers, of which this is one.  A worker that also subscribes, as
- * Celery's does, then closes all its connections, and drops the reply to its last pop.  So the
- * receipts for each worker's open requests and its next one are doubted: they count as arrived only
- * when the connection asks for another, or has stayed open for REDELIVER_RENEW_MS. */
+/* The node disconnects this subscriber, or turns it away, for no fault of the client.  A worker
+ * that also subscribes, as Celery's does, then closes all its connections, and drops the reply to
+ * its last pop.  So the receipts for each connection's open pops and its next one are doubted: they
+ * count as arrived only when it asks for another, or has stayed open for REDELIVER_RENEW_MS. */
 void receipts_doubt(const struct conn *subscriber);
 /* The client's library is about to close the connection, whatever it has read.  A kernel resets a
  * connection that is closed with unread data.  So for a while the last receipt is doubted as above,

@@ -7,6 +7,7 @@
 #include "config/config.h"
 #include "io/io.h"
 #include "io/log.h"
+#include "network/server/receipt.h"
 #include "network/server/transaction.h"
 #include "pubsub/relay.h"
 #include "request/exec/txn/txn.h"
@@ -85,6 +86,9 @@ void pubsub_turn_away(struct dispatch *dispatch, struct request *request, const 
 {
     log_event(dispatch->log, LOG_WARN, "subscriber_turned_away", LOG_SELDOM,
               LOG_STR("reason", error));
+    if (!MUTANT(MUT_TURNED_AWAY_UNDOUBTED)) {
+        receipts_doubt(request->conn);
+    }
     conn_close_instead(request->conn, request_asker(request)->client.ticket);
     request_reject(dispatch, request, error);
 }

@@ -57,8 +57,8 @@ struct redeliver_errand {
     uint64_t prompt_ms, verdict_ms;
     /* Since the pops, a request was given up that may be the claim of one. */
     bool may_lack_claim;
-    /* A claim may have come since this time.  At the last look, one may have been unanswered. */
-    uint64_t popped_ms;
+    /* A claim may come between these times.  At the last look, one may have been unanswered. */
+    uint64_t popped_ms, graced_ms;
     bool awaits_claim;
     size_t key_size;
     char names[]; /* `count` keys of records; for RETURN then the key that was popped */
@@ -146,17 +146,28 @@ static void probe_answer(struct redeliver_errand *probe)
     }
 }
 
-/* `ages` is the result of server_look_at_claims. */
+/* The bits of server_look_at_claims for what was first found missing between these times. */
+static uint64_t ages_between(uint64_t now_ms, uint64_t from_ms, uint64_t to_ms)
+{
+    uint64_t look = now_ms / REDELIVER_SETTLE_MS;
+    uint64_t oldest = min_u64(look - from_ms / REDELIVER_SETTLE_MS, 63);
+    uint64_t newest = look - min_u64(to_ms / REDELIVER_SETTLE_MS, look);
+    return newest <= oldest ? UINT64_MAX >> (63 - oldest) & UINT64_MAX << newest : 0;
+}
+
+/* `ages` is the result of server_look_at_claims.  An answer that has come since the look before
+ * may have freed a worker only just now. */
 static void probe_look(struct redeliver_errand *probe, uint64_t ages)
 {
     struct dispatch *dispatch = probe->dispatch;
     uint64_t now_ms = dispatch->shard->timer_ms;
-    uint64_t look = now_ms / REDELIVER_SETTLE_MS;
-    uint64_t oldest = min_u64(look - probe->popped_ms / REDELIVER_SETTLE_MS, 63);
-    bool is_owed = false;
-    for (uint64_t age = look - probe->since_ms / REDELIVER_SETTLE_MS; age <= oldest; age++) {
-        is_owed |= (ages >> age & 1) != 0;
+    uint64_t ahead = ages_between(now_ms, 0, probe->since_ms - REDELIVER_GRACE_MS);
+    if (((ages | dispatch->redelivery.claim_ages << 1) & ahead) != 0 &&
+        !MUTANT(MUT_GRACE_RUNS_FOR_BUSY_WORKER)) {
+        probe->graced_ms = now_ms + REDELIVER_GRACE_MS;
     }
+    bool is_owed = now_ms / REDELIVER_SETTLE_MS < probe->graced_ms / REDELIVER_SETTLE_MS ||
+                   (ages & ages_between(now_ms, probe->popped_ms, probe->graced_ms)) != 0;
     probe->awaits_claim = is_owed && now_ms < probe->since_ms + REDELIVER_RENEW_MS;
     if (probe->state != ERRAND_BETWEEN_PROBES) {
         return;
@@ -312,6 +323,7 @@ static void errands_add(struct dispatch *dispatch, enum verb verb, struct arriva
         struct redeliver_errand *errand = errand_add(
             dispatch, verb, slice_make(names->data + first, end - first), slice_from(""));
         errand->popped_ms = pops->since_ms;
+        errand->graced_ms = errand->since_ms;
         errand->prompt_ms = probe_deadline_ms(errand);
         errand->may_lack_claim = server_stats(dispatch->server)->given_up != pops->given_up;
     }
@@ -325,8 +337,8 @@ static void look_at_given_up(struct dispatch *dispatch)
     int64_t waited_ms = server_take_given_up(dispatch->server);
     for (struct redeliver_errand *at = dispatch->redelivery.errands; waited_ms >= 0 && at != NULL;
          at = at->next) {
-        uint64_t age_ms = dispatch->shard->timer_ms - at->since_ms;
-        at->may_lack_claim |= (uint64_t)waited_ms + REDELIVER_SETTLE_MS >= age_ms;
+        at->may_lack_claim |=
+            at->graced_ms + REDELIVER_SETTLE_MS + (uint64_t)waited_ms >= dispatch->shard->timer_ms;
     }
 }
 
@@ -346,7 +358,7 @@ static void settle(struct dispatch *dispatch)
 {
     uint64_t ages = look_at_claims(dispatch);
     struct arrivals arrived = deliveries_take_arrived(dispatch);
-    bool may_fail = server_owes_answers(dispatch->server) ||
+    bool may_fail = server_owes_answers(dispatch->server) || dispatch->redelivery.claim_ages != 0 ||
                     server_stats(dispatch->server)->given_up != arrived.given_up;
     errands_add(dispatch, may_fail && !MUTANT(MUT_SETTLED_UNPROBED) ? PROBE : SETTLE, &arrived);
     for (struct redeliver_errand *at = dispatch->redelivery.errands; at != NULL; at = at->next) {
@@ -354,6 +366,7 @@ static void settle(struct dispatch *dispatch)
             probe_look(at, ages);
         }
     }
+    dispatch->redelivery.claim_ages = ages;
     struct arrivals held = { 0 };
     deliveries_take_held(dispatch, &held.names);
     errands_add(dispatch, RENEW, &held);

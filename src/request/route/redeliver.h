@@ -20,6 +20,10 @@
  * In one group, a claim that came before the probe is answered before it.  With several, it may
  * wait much longer, for locks or another leader.  So the probe is repeated, for REDELIVER_RENEW_MS
  * at most, while a possible claim from the pop's grace period is unanswered.
+ *
+ * Celery asks for its next job before it acknowledges the last one, and reads the job only after
+ * that is answered.  So the grace period begins anew while such a request from before the pop's
+ * arrival is unanswered, within the same bound.
  */
 #pragma once
 
