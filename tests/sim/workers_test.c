@@ -154,28 +154,40 @@ TEST(a_claim_that_waits_for_another_group_keeps_its_pop_unsettled)
     CHECK_EQ(returned_after_slow_claim(/* is_slow= */ false, MISHAP_CRASH), 0);
 }
 
-/* The job arrives while Celery waits for the EXEC that acknowledges the one before. */
+/* A job arrives while Celery waits for the EXEC that acknowledges the one before.  That is answered
+ * after the job's grace period, and the node crashes so long afterwards. */
+static int64_t returned_after_slow_acknowledgement(bool is_slow, uint64_t after_ms)
+{
+    struct scene scene = scene_of_groups();
+    struct machine *at = scene.nodes.leader;
+    struct sim_client *other = client_at(&scene, at, "PING\r\n");
+    struct sim_client *worker = client_at(&scene, at, "PING\r\n");
+    say_claim(&scene, other, is_slow);
+    CHECK(strstr(call(&scene, worker, "RPUSH {k}q job\r\nBRPOP {k}q 1\r\n"), "job") != NULL);
+    CHECK_EQ(strstr(hear(&scene, other, 500), ":1") == NULL, is_slow);
+    sim_net_heal(scene.nodes.world);
+    bool is_answered = !is_slow;
+    for (uint32_t ms = 0; !is_answered && ms < 1000; ms++) {
+        is_answered = strstr(hear(&scene, other, 1), ":1") != NULL;
+    }
+    CHECK(is_answered);
+    run_ms(&scene, after_ms);
+    sim_node_crash(at->node, /* power_loss= */ false);
+    stop(at);
+    start(at);
+    run_ms(&scene, 2 * (uint64_t)BACK_MS);
+    int64_t count = count_of(&scene, "LLEN {k}q\r\n");
+    scene_free(&scene);
+    return count;
+}
+
 TEST(a_worker_that_waits_for_its_last_acknowledgement_gets_its_job_back)
 {
-    for (uint32_t is_slow = 0; is_slow < 2; is_slow++) {
-        struct scene scene = scene_of_groups();
-        struct machine *at = scene.nodes.leader;
-        struct sim_client *worker = client_at(&scene, at, "BRPOP {k}q 0\r\n");
-        struct sim_client *pusher = client_at(&scene, at, "PING\r\n");
-        struct sim_client *other = client_at(&scene, at, "PING\r\n");
-        say_claim(&scene, other, is_slow);
-        run_ms(&scene, 2 * (uint64_t)REDELIVER_SETTLE_MS);
-        CHECK(begins(call(&scene, pusher, "RPUSH {k}q job\r\n"), ":1"));
-        CHECK(strstr(hear(&scene, worker, 30), "job") != NULL);
-        CHECK_EQ(strstr(hear(&scene, other, 500), ":1") == NULL, is_slow);
-        sim_node_crash(at->node, /* power_loss= */ false);
-        stop(at);
-        start(at);
-        sim_net_heal(scene.nodes.world);
-        run_ms(&scene, 2 * (uint64_t)BACK_MS);
-        CHECK_EQ(count_of(&scene, "LLEN {k}q\r\n"), is_slow);
-        scene_free(&scene);
-    }
+    CHECK_EQ(returned_after_slow_acknowledgement(/* is_slow= */ true, REDELIVER_GRACE_MS - 10), 1);
+    CHECK_EQ(
+        returned_after_slow_acknowledgement(/* is_slow= */ true, 2 * (uint64_t)REDELIVER_GRACE_MS),
+        0);
+    CHECK_EQ(returned_after_slow_acknowledgement(/* is_slow= */ false, 0), 0);
 }
 
 TEST(an_abandoned_first_transaction_may_be_a_claim_and_a_pop_is_none)

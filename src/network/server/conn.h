@@ -246,7 +246,6 @@ struct server {
 
     /* receipts_doubt was called so often, and its last call holds until that time. */
     uint64_t doubts, doubted_until_ms;
-    bool has_doubted; /* since the last look at the receipts */
 
     /* server_memory.c */
     uint64_t share_bytes; /* what one connection may hold right now */

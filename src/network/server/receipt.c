@@ -166,22 +166,22 @@ bool conn_has_fewer_receipts(struct conn *conn, uint32_t count)
     return conn->receipts == NULL || conn->receipts->count < count;
 }
 
-/* A node that is cut off calls this for every subscriber that tries again.  Receipts end at the
- * looks, so one walk between two of them finds the workers that have none. */
 void receipts_doubt(const struct conn *subscriber)
 {
     struct server *server = subscriber->server;
-    if (MUTANT(MUT_RECEIPTS_UNDOUBTED)) {
-        return;
+    if (!MUTANT(MUT_RECEIPTS_UNDOUBTED)) {
+        server->doubts++;
+        server->doubted_until_ms = server->now_ms + POP_DOUBT_MS;
     }
-    server->doubts++;
-    server->doubted_until_ms = server->now_ms + POP_DOUBT_MS;
-    for (struct conn *conn = NULL;
-         !server->has_doubted && (conn = server_next_conn(server, conn)) != NULL;) {
+}
+
+void receipts_doubt_ended(const struct conn *subscriber)
+{
+    struct server *server = subscriber->server;
+    for (struct conn *conn = NULL; (conn = server_next_conn(server, conn)) != NULL;) {
         server->stats.late_doubts +=
             conn->receipts != NULL && conn->receipts->count == 0 && conn->info.owed == 0;
     }
-    server->has_doubted = true;
 }
 
 void receipts_await_reset(struct conn *conn)
@@ -199,7 +199,6 @@ bool server_awaits_receipts(const struct server *server)
 
 void server_collect_receipts(struct server *server)
 {
-    server->has_doubted = false;
     for (struct list *at = server->receipts.next, *next = NULL; at != &server->receipts;
          at = next) {
         next = at->next;

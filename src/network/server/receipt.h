@@ -51,6 +51,9 @@ bool conn_has_fewer_receipts(struct conn *conn, uint32_t count);
  * its last pop.  So the receipts for each connection's open pops and its next one are doubted: they
  * count as arrived only when it asks for another, or has stayed open for REDELIVER_RENEW_MS. */
 void receipts_doubt(const struct conn *subscriber);
+/* A worker without an open receipt may not have read its last job either (late_doubts).  This is
+ * not for an event that recurs, or its jobs would run again and again. */
+void receipts_doubt_ended(const struct conn *subscriber);
 /* The client's library is about to close the connection, whatever it has read.  A kernel resets a
  * connection that is closed with unread data.  So for a while the last receipt is doubted as above,
  * but only a reset counts against it. */

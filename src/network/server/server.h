@@ -79,7 +79,7 @@ struct server_stats {
     uint64_t input_dropped;
     /* So often a request that is no pop has timed out, or a worker may have abandoned it. */
     uint64_t given_up;
-    /* So often receipts_doubt has found a worker whose last receipt had already ended. */
+    /* So often receipts_doubt_ended has found a worker whose last receipt had already ended. */
     uint64_t late_doubts;
     uint32_t clients, paused;
     uint64_t input_buffer_bytes, output_buffer_bytes;

@@ -86,9 +86,6 @@ void pubsub_turn_away(struct dispatch *dispatch, struct request *request, const 
 {
     log_event(dispatch->log, LOG_WARN, "subscriber_turned_away", LOG_SELDOM,
               LOG_STR("reason", error));
-    if (!MUTANT(MUT_TURNED_AWAY_UNDOUBTED)) {
-        receipts_doubt(request->conn);
-    }
     conn_close_instead(request->conn, request_asker(request)->client.ticket);
     request_reject(dispatch, request, error);
 }
@@ -164,6 +161,9 @@ static void subscribe(struct dispatch *dispatch, struct request *request)
     const struct command *command = request->command;
     bool ends = !pubsub_subscribes(request);
     if (!ends && state_of(dispatch) != RELAY_READY) {
+        if (!MUTANT(MUT_TURNED_AWAY_UNDOUBTED)) {
+            receipts_doubt(request->conn);
+        }
         pubsub_turn_away(dispatch, request, cut_off);
         return;
     }

@@ -27,7 +27,8 @@ enum {
     SWEEP_MS = 250,
     SWEEP_RECORDS_MAX = 4096, /* that one sweep returns */
     ERRAND_RECORDS_MAX = 1024,
-    STOP_MS = 2000, /* that a stop waits for a SETTLE */
+    SLOW_CLAIM_LOOKS = 2, /* a worker that waits so long may miss its grace period */
+    STOP_MS = 2000,       /* that a stop waits for a SETTLE */
 };
 
 /* A PROBE renews the first of its records, or all if it may be repeated.  It then becomes their
@@ -146,28 +147,23 @@ static void probe_answer(struct redeliver_errand *probe)
     }
 }
 
-/* The bits of server_look_at_claims for what was first found missing between these times. */
-static uint64_t ages_between(uint64_t now_ms, uint64_t from_ms, uint64_t to_ms)
-{
-    uint64_t look = now_ms / REDELIVER_SETTLE_MS;
-    uint64_t oldest = min_u64(look - from_ms / REDELIVER_SETTLE_MS, 63);
-    uint64_t newest = look - min_u64(to_ms / REDELIVER_SETTLE_MS, look);
-    return newest <= oldest ? UINT64_MAX >> (63 - oldest) & UINT64_MAX << newest : 0;
-}
-
-/* `ages` is the result of server_look_at_claims.  An answer that has come since the look before
+/* `ages` is the result of server_look_at_claims.  A slow answer that has come since the look before
  * may have freed a worker only just now. */
 static void probe_look(struct redeliver_errand *probe, uint64_t ages)
 {
     struct dispatch *dispatch = probe->dispatch;
     uint64_t now_ms = dispatch->shard->timer_ms;
-    uint64_t ahead = ages_between(now_ms, 0, probe->since_ms - REDELIVER_GRACE_MS);
-    if (((ages | dispatch->redelivery.claim_ages << 1) & ahead) != 0 &&
+    if ((ages | dispatch->redelivery.claim_ages) >> SLOW_CLAIM_LOOKS != 0 &&
         !MUTANT(MUT_GRACE_RUNS_FOR_BUSY_WORKER)) {
-        probe->graced_ms = now_ms + REDELIVER_GRACE_MS;
+        probe->graced_ms =
+            min_u64(now_ms + REDELIVER_GRACE_MS, probe->since_ms + REDELIVER_RENEW_MS);
     }
-    bool is_owed = now_ms / REDELIVER_SETTLE_MS < probe->graced_ms / REDELIVER_SETTLE_MS ||
-                   (ages & ages_between(now_ms, probe->popped_ms, probe->graced_ms)) != 0;
+    uint64_t look = now_ms / REDELIVER_SETTLE_MS, graced = probe->graced_ms / REDELIVER_SETTLE_MS;
+    uint64_t oldest = min_u64(look - probe->popped_ms / REDELIVER_SETTLE_MS, 63);
+    bool is_owed = look < graced;
+    for (uint64_t age = look - min_u64(graced, look); age <= oldest; age++) {
+        is_owed |= (ages >> age & 1) != 0;
+    }
     probe->awaits_claim = is_owed && now_ms < probe->since_ms + REDELIVER_RENEW_MS;
     if (probe->state != ERRAND_BETWEEN_PROBES) {
         return;
@@ -358,7 +354,8 @@ static void settle(struct dispatch *dispatch)
 {
     uint64_t ages = look_at_claims(dispatch);
     struct arrivals arrived = deliveries_take_arrived(dispatch);
-    bool may_fail = server_owes_answers(dispatch->server) || dispatch->redelivery.claim_ages != 0 ||
+    bool may_fail = server_owes_answers(dispatch->server) ||
+                    dispatch->redelivery.claim_ages >> SLOW_CLAIM_LOOKS != 0 ||
                     server_stats(dispatch->server)->given_up != arrived.given_up;
     errands_add(dispatch, may_fail && !MUTANT(MUT_SETTLED_UNPROBED) ? PROBE : SETTLE, &arrived);
     for (struct redeliver_errand *at = dispatch->redelivery.errands; at != NULL; at = at->next) {

@@ -22,8 +22,8 @@
  * at most, while a possible claim from the pop's grace period is unanswered.
  *
  * Celery asks for its next job before it acknowledges the last one, and reads the job only after
- * that is answered.  So the grace period begins anew while such a request from before the pop's
- * arrival is unanswered, within the same bound.
+ * that is answered.  So the grace period begins anew after each slow answer to such a request,
+ * within the same bound.
  */
 #pragma once
 

@@ -84,7 +84,10 @@ uint32_t push_disconnect_all(struct push *push, bool is_cut_off)
         }
     }
     if (count > 0) {
-        receipts_doubt(OWNER_OF(push->subscribers.next, struct subscriber, of_push)->conn);
+        const struct conn *first =
+            OWNER_OF(push->subscribers.next, struct subscriber, of_push)->conn;
+        receipts_doubt(first);
+        receipts_doubt_ended(first);
     }
     return count;
 }
