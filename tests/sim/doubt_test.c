@@ -143,6 +143,26 @@ TEST(other_writes_are_given_up_in_time)
     several_free(&nodes);
 }
 
+/* The second pop had waited elsewhere, so its time is up first.  The first must still hold the
+ * floor, or the leader would forget its answer (cluster_sim 1200008). */
+TEST(a_pop_keeps_its_answer_though_a_later_one_is_overdue_first)
+{
+    struct several nodes = with_answer_lost("RPOP k\r\n");
+    struct sim_client *other = sim_client_connect(nodes.world, nodes.first->node, PORT, NULL);
+    struct sim_client *worker = nodes.first->client;
+    nodes.first->client = other;
+    wait_ms(&nodes, 10);
+    send_text(nodes.first, "RPOP k\r\n");
+    wait_ms(&nodes, 10);
+    forward_backdate(nodes.first->minidb->cluster.forward, /* since_ms= */ 1);
+    nodes.first->client = worker;
+    wait_ms(&nodes, LONG_CUT_MS);
+    sim_net_heal(nodes.world);
+    CHECK(begins(answers(nodes.first, HEALING_MS), "$3\r\njob\r\n"));
+    sim_client_close(other);
+    several_free(&nodes);
+}
+
 TEST(a_pop_is_given_up_when_its_answer_may_be_gone)
 {
     struct several nodes = with_answer_lost("RPOP k\r\n");

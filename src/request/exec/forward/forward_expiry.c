@@ -103,12 +103,24 @@ static bool may_ask_on(const struct forward *forward, const struct kept *kept)
            kept->group != &forward->parked && forward->now_ms - kept->arrived_ms < POP_DOUBT_MS;
 }
 
+/* A pop that has waited elsewhere is overdue before those with lower numbers. */
+static struct list *overdue_successor(const struct kept *kept)
+{
+    struct list *overdue = &kept->group->overdue, *successor = overdue;
+    while (successor->previous != overdue &&
+           OWNER_OF(successor->previous, struct kept, in_writes)->request.origin.seq >
+               kept->request.origin.seq) {
+        successor = successor->previous;
+    }
+    return successor;
+}
+
 static void make_overdue(struct forward *forward, struct kept *kept)
 {
     kept->is_overdue = true;
     forward->overdue_count++;
     list_remove(&kept->in_writes);
-    list_push(&kept->group->overdue, &kept->in_writes);
+    list_push(overdue_successor(kept), &kept->in_writes);
     while (forward->overdue_end->next != &forward->ages &&
            OWNER_OF(forward->overdue_end->next, struct kept, in_age)->is_overdue) {
         forward->overdue_end = forward->overdue_end->next;
