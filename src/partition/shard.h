@@ -146,7 +146,11 @@ enum propose_result {
     PROPOSE_NOT_LEADER, /* nothing was done, nobody was answered: another node leads */
     PROPOSE_TOO_LARGE,  /* nothing was done, nobody was answered: no entry takes so much */
     PROPOSE_BUSY,       /* nothing was done, nobody was answered: too much is under way */
+    PROPOSE_STALE,      /* nothing was done, nobody was answered: its node has given it up */
 };
+
+/* The error for a write whose number is below its session's floor. */
+extern const char shard_stale[];
 
 /* A prepared write, or a read that is logged. */
 struct proposal {

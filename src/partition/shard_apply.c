@@ -341,6 +341,9 @@ static bool run_write(struct shard *shard, const struct shard_stage *stage, stru
     return is_good;
 }
 
+const char shard_stale[] = "UNKNOWN later numbers were used before this one: it was carried out "
+                           "then, or never; nothing was done now";
+
 bool shard_answer_again(struct shard *shard, const struct entry *entry, const struct asker *asker,
                         const struct command *command)
 {
@@ -355,9 +358,7 @@ bool shard_answer_again(struct shard *shard, const struct entry *entry, const st
         answer_replay(&shard->answers, asker, command, answer, 0);
         return true;
     case SESSION_STALE:
-        answer_error(&shard->answers, asker, command,
-                     "UNKNOWN later numbers were used before this one: it was carried out then, or "
-                     "never; nothing was done now");
+        answer_error(&shard->answers, asker, command, shard_stale);
         return true;
     case SESSION_REUSED:
         answer_error(&shard->answers, asker, command,

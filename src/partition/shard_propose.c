@@ -96,6 +96,23 @@ static void set_origin(const struct shard *shard, struct entry *entry,
     }
 }
 
+/* The origin's floor holds for `partition`. */
+static ALWAYS_INLINE void append_origin(const struct append *append, struct entry *entry,
+                                        const struct request_origin *origin, uint32_t partition)
+{
+    if (origin == NULL || origin->node == 0) {
+        return;
+    }
+    struct replica *replica = append->replica;
+    set_origin(append->shard, entry, origin);
+    if (!origin_is_of_client(origin)) {
+        floors_note(&replica->floors,
+                    (struct floor){ origin->node, origin->boot, origin->floor, partition,
+                                    replica->window_last + 1 },
+                    replica->applied);
+    }
+}
+
 struct entry shard_entry_of_origin(const struct shard *shard, uint32_t partition,
                                    const struct request_origin *origin)
 {
@@ -243,7 +260,7 @@ void shard_seal_origin(struct request_origin *origin, const struct command *comm
 static ALWAYS_INLINE enum propose_result append_call(struct append *append, struct entry *entry,
                                                      const struct proposal *proposal, bool more)
 {
-    set_origin(append->shard, entry, proposal->origin);
+    append_origin(append, entry, proposal->origin, FLOOR_OF_GROUP);
     char *to = append_begin(append, entry, command_encode_max(proposal->argc, proposal->argv));
     if (UNLIKELY(to == NULL)) {
         return append->result;
@@ -287,7 +304,7 @@ static ALWAYS_INLINE bool join(struct append *append, struct entry *entry,
     if (UNLIKELY(!entry_may_join(last->bytes, entry)) && !MUTANT(MUT_JOINS_EARLIER_TIME)) {
         return false;
     }
-    set_origin(shard, entry, proposal->origin);
+    append_origin(append, entry, proposal->origin, FLOOR_OF_GROUP);
     entry->stamp = stamp_next(&shard->clock);
     append->place = (uint16_t)entry_weight_of(last->bytes);
     char *body = entry_join_begin(last->bytes, last->size, replica->group, entry);
@@ -377,6 +394,27 @@ enum propose_result shard_propose_read(struct shard *shard, uint32_t partition,
     return PROPOSE_OK;
 }
 
+/* Whether some part would be stale when it is applied.  A new leader has applied what earlier ones
+ * have logged before it takes a write (locks_are_known). */
+static bool is_given_up(const struct shard *shard, const struct replica *replica,
+                        const struct key_parts *parts, const struct request_origin *origin)
+{
+    bool is_of_node = origin->node != 0 && !origin_is_of_client(origin);
+    for (uint32_t i = 0; is_of_node && i < parts->count; i++) {
+        uint32_t partition = parts->partitions[i];
+        struct slice answer;
+        if ((sessions_look(&shard->sessions[partition], origin->node, origin->boot, origin->seq,
+                           &answer) == SESSION_STALE &&
+             !MUTANT(MUT_STALE_PART_LOGGED)) ||
+            (floors_have_passed(&replica->floors, partition, origin->node, origin->boot,
+                                origin->seq) &&
+             !MUTANT(MUT_LOGGED_FLOOR_IGNORED))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 enum propose_result shard_propose_split(struct shard *shard, struct replica *replica,
                                         const struct proposal *proposal)
 {
@@ -385,6 +423,9 @@ enum propose_result shard_propose_split(struct shard *shard, struct replica *rep
     /* A partition takes a number once, so it would apply only the first chunk. */
     if (UNLIKELY(parts->has_chunks) && proposal->origin->node != 0) {
         return PROPOSE_TOO_LARGE;
+    }
+    if (UNLIKELY(is_given_up(shard, replica, parts, proposal->origin))) {
+        return PROPOSE_STALE;
     }
     struct append append = { .shard = shard, .replica = replica };
     struct speculation *speculation = speculation_of(&append);
@@ -443,7 +484,7 @@ enum propose_result shard_propose_effects(struct shard *shard, struct replica *r
     enum propose_result result = append_several(&append, &batch, count, bytes);
     for (uint32_t i = 0; i < count && result == PROPOSE_OK; i++) {
         struct entry entry = entry_new(shard, ENTRY_EFFECT, records[i].partition);
-        set_origin(shard, &entry, records[i].origin);
+        append_origin(&append, &entry, records[i].origin, FLOOR_OF_GROUP);
         (void)append_body(&append, &entry, records[i].body, /* more= */ i + 1 < count);
     }
     return result;
@@ -478,7 +519,7 @@ enum propose_result shard_propose_clear(struct shard *shard, uint32_t partition,
 {
     struct append append = append_to(shard, partition);
     struct entry entry = entry_new(shard, ENTRY_EFFECT, partition);
-    set_origin(shard, &entry, proposal->origin);
+    append_origin(&append, &entry, proposal->origin, FLOOR_OF_GROUP);
     if (!append_body(&append, &entry, clear_body(shard, partition, proposal), /* more= */ false)) {
         return append.result;
     }
@@ -509,6 +550,6 @@ void shard_propose_floor(struct shard *shard, uint32_t partition,
     effect_append_answer(&shard->captured, slice_from("+OK\r\n"));
     struct append append = append_to(shard, partition);
     struct entry entry = entry_new(shard, ENTRY_EFFECT, partition);
-    set_origin(shard, &entry, origin);
+    append_origin(&append, &entry, origin, partition);
     (void)append_body(&append, &entry, buffer_slice(&shard->captured), /* more= */ false);
 }

@@ -137,6 +137,7 @@ void replica_free(struct replica *replica)
     orphans_free(&replica->orphans);
     mem_free(replica->window);
     mem_free(replica->sharing.marks);
+    floors_free(&replica->floors);
     mem_free(replica->log_memory);
     mem_free(replica);
 }

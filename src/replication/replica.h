@@ -20,6 +20,7 @@
 #include "replication/log_begin.h"
 #include "replication/log_map.h"
 #include "replication/orphans.h"
+#include "storage/sessions/floors.h"
 
 /* An entry's encoded bytes. */
 struct window_entry {
@@ -65,6 +66,7 @@ struct replica {
         bool is_tracked; /* a speculation was told of them */
         uint16_t *marks; /* owned, by the hash of a key: the low bits of its newest entry's index */
     } sharing;           /* partition/shard_propose.c */
+    struct floors floors;
 
     uint64_t applied, applied_term;
     uint64_t applied_ms;         /* the time of that entry */

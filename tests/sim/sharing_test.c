@@ -40,6 +40,28 @@ static void propose_incr(const struct several *nodes, const char *key)
              PROPOSE_OK);
 }
 
+/* Another node has passed the write on, with this number.  Its arguments are one letter each. */
+static enum propose_result propose_numbered(const struct several *nodes, const char *name,
+                                            const char *letters, struct request_origin origin)
+{
+    struct shard *shard = &nodes->leader->minidb->shard;
+    struct slice argv[8] = { slice_from(name) };
+    uint32_t argc = 1;
+    for (; letters[argc - 1] != '\0'; argc++) {
+        argv[argc] = slice_make(letters + argc - 1, 1);
+    }
+    const struct command *command = command_resolve(argc, argv);
+    struct proposal proposal = { .command = command,
+                                 .asked = command,
+                                 .argc = argc,
+                                 .argv = argv,
+                                 .origin = &origin,
+                                 .asker.kind = ASKER_NOBODY };
+    return argc > 3 ? shard_propose_split(shard, replica_on(nodes, nodes->leader), &proposal)
+                    : shard_propose_command(shard, keyspace_partition(&shard->keyspace, argv[1]),
+                                            &proposal);
+}
+
 static void pause_followers(const struct several *nodes)
 {
     sim_node_pause(nodes->first->node, SECOND / 20);
@@ -57,6 +79,37 @@ TEST(a_pipeline_is_one_entry_from_cluster_version_0_5_on)
     CHECK_EQ(entries_of(&nodes, nodes.leader, three_writes, ":2\r\n:4\r\n:6\r\n"), 1);
     CHECK_EQ(entries_of(&nodes, nodes.first, three_writes, ":3\r\n:6\r\n:9\r\n"), 1);
     several_free(&nodes);
+}
+
+/* The MSET has waited at the leader until its node gave it up, or started again.  A later write
+ * tells only one of its partitions so (cluster_sim 1200088). */
+TEST(a_write_in_parts_that_was_given_up_runs_in_none)
+{
+    static const struct request_origin mset = { .node = 7, .boot = 1, .seq = 30, .floor = 3 };
+    static const struct {
+        struct request_origin later;
+        bool runs;
+    } rows[] = {
+        { { .node = 7, .boot = 1, .seq = 60, .floor = 33 }, false },
+        { { .node = 7, .boot = 2, .seq = 6, .floor = 3 }, false },
+        { { .node = 7, .boot = 1, .seq = 60, .floor = 30 }, true },
+        { { .node = 8, .boot = 1, .seq = 60, .floor = 33 }, true },
+    };
+    for (size_t i = 0; i < 2 * ARRAY_COUNT(rows); i++) {
+        struct several nodes = three_with("groups", "1");
+        bool is_applied = i % 2 == 0;
+        CHECK_EQ(propose_numbered(&nodes, "set", "a0", rows[i / 2].later), PROPOSE_OK);
+        if (is_applied) { /* Another sender then takes its place among the floors. */
+            wait_ms(&nodes, 100);
+            CHECK(begins(ASK(nodes.first, "SET", "other", "v"), "+OK"));
+        }
+        CHECK_EQ(propose_numbered(&nodes, "mset", "a1b1", mset),
+                 rows[i / 2].runs ? PROPOSE_OK : PROPOSE_STALE);
+        wait_ms(&nodes, 100);
+        CHECK(begins(ASK(nodes.leader, "MGET", "a", "b"),
+                     rows[i / 2].runs ? "*2\r\n$1\r\n1\r\n$1\r\n1" : "*2\r\n$1\r\n0\r\n$-1"));
+        several_free(&nodes);
+    }
 }
 
 TEST(a_long_pipeline_takes_few_entries_and_outlasts_a_blackout)

@@ -399,8 +399,8 @@ static ALWAYS_INLINE enum outcome propose(struct dispatch *dispatch, struct repl
     }
     mem_free(proposal.typed);
     late_request_free(proposal.sent);
-    if (result == PROPOSE_TOO_LARGE) {
-        request_fail(dispatch, request, sizes_too_large);
+    if (result == PROPOSE_TOO_LARGE || result == PROPOSE_STALE) {
+        request_fail(dispatch, request, result == PROPOSE_STALE ? shard_stale : sizes_too_large);
         return OUTCOME_DONE;
     }
     request->lacks_room = result == PROPOSE_BUSY;
