@@ -96,6 +96,12 @@ static void set_origin(const struct shard *shard, struct entry *entry,
     }
 }
 
+static struct numbered_write numbered(const struct request_origin *origin, uint32_t partition)
+{
+    return (struct numbered_write){ origin->node, origin->boot, origin->seq, origin->floor,
+                                    partition };
+}
+
 /* The origin's floor holds for `partition`. */
 static ALWAYS_INLINE void append_origin(const struct append *append, struct entry *entry,
                                         const struct request_origin *origin, uint32_t partition)
@@ -106,10 +112,8 @@ static ALWAYS_INLINE void append_origin(const struct append *append, struct entr
     struct replica *replica = append->replica;
     set_origin(append->shard, entry, origin);
     if (!origin_is_of_client(origin)) {
-        floors_note(&replica->floors,
-                    (struct floor){ origin->node, origin->boot, origin->floor, partition,
-                                    replica->window_last + 1 },
-                    replica->applied);
+        struct numbered_write write = numbered(origin, partition);
+        floors_note(&replica->floors, &write, replica->window_last + 1, replica->applied);
     }
 }
 
@@ -394,25 +398,31 @@ enum propose_result shard_propose_read(struct shard *shard, uint32_t partition,
     return PROPOSE_OK;
 }
 
-/* Whether some part would be stale when it is applied.  A new leader has applied what earlier ones
- * have logged before it takes a write (locks_are_known). */
-static bool is_given_up(const struct shard *shard, const struct replica *replica,
-                        const struct key_parts *parts, const struct request_origin *origin)
+/* PROPOSE_OK: no part will be stale when it is applied.  At the cluster versions where such a write
+ * is atomic, a new leader has applied its predecessors' entries by now (locks_are_known). */
+static enum propose_result foresee_parts(const struct shard *shard, const struct replica *replica,
+                                         const struct key_parts *parts,
+                                         const struct request_origin *origin)
 {
     bool is_of_node = origin->node != 0 && !origin_is_of_client(origin);
+    enum propose_result result = PROPOSE_OK;
     for (uint32_t i = 0; is_of_node && i < parts->count; i++) {
-        uint32_t partition = parts->partitions[i];
+        const struct sessions *sessions = &shard->sessions[parts->partitions[i]];
+        struct numbered_write write = numbered(origin, parts->partitions[i]);
         struct slice answer;
-        if ((sessions_look(&shard->sessions[partition], origin->node, origin->boot, origin->seq,
-                           &answer) == SESSION_STALE &&
-             !MUTANT(MUT_STALE_PART_LOGGED)) ||
-            (floors_have_passed(&replica->floors, partition, origin->node, origin->boot,
-                                origin->seq) &&
-             !MUTANT(MUT_LOGGED_FLOOR_IGNORED))) {
-            return true;
+        enum session_answer known =
+            sessions_look(sessions, write.node, write.boot, write.seq, &answer);
+        enum floor_outlook outlook =
+            known == SESSION_NEW
+                ? floors_foresee(&replica->floors, &write, sessions_results(sessions, write.node),
+                                 replica->applied)
+                : FLOOR_STAYS_BELOW;
+        if ((known == SESSION_STALE && !MUTANT(MUT_STALE_PART_LOGGED)) || outlook == FLOOR_PASSES) {
+            return PROPOSE_STALE;
         }
+        result = outlook == FLOOR_MAY_PASS ? PROPOSE_BUSY : result;
     }
-    return false;
+    return result;
 }
 
 enum propose_result shard_propose_split(struct shard *shard, struct replica *replica,
@@ -424,15 +434,16 @@ enum propose_result shard_propose_split(struct shard *shard, struct replica *rep
     if (UNLIKELY(parts->has_chunks) && proposal->origin->node != 0) {
         return PROPOSE_TOO_LARGE;
     }
-    if (UNLIKELY(is_given_up(shard, replica, parts, proposal->origin))) {
-        return PROPOSE_STALE;
+    enum propose_result result = foresee_parts(shard, replica, parts, proposal->origin);
+    if (UNLIKELY(result != PROPOSE_OK)) {
+        return result;
     }
     struct append append = { .shard = shard, .replica = replica };
     struct speculation *speculation = speculation_of(&append);
     struct entry batch;
     size_t bytes = command_encode_max(proposal->argc, proposal->argv) +
                    parts->count * command_encode_max(1, proposal->argv);
-    enum propose_result result = append_several(&append, &batch, parts->count, bytes);
+    result = append_several(&append, &batch, parts->count, bytes);
     if (result != PROPOSE_OK) {
         return result;
     }

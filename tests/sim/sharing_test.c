@@ -99,15 +99,36 @@ TEST(a_write_in_parts_that_was_given_up_runs_in_none)
         struct several nodes = three_with("groups", "1");
         bool is_applied = i % 2 == 0;
         CHECK_EQ(propose_numbered(&nodes, "set", "a0", rows[i / 2].later), PROPOSE_OK);
-        if (is_applied) { /* Another sender then takes its place among the floors. */
+        if (is_applied) {
             wait_ms(&nodes, 100);
-            CHECK(begins(ASK(nodes.first, "SET", "other", "v"), "+OK"));
         }
         CHECK_EQ(propose_numbered(&nodes, "mset", "a1b1", mset),
                  rows[i / 2].runs ? PROPOSE_OK : PROPOSE_STALE);
         wait_ms(&nodes, 100);
         CHECK(begins(ASK(nodes.leader, "MGET", "a", "b"),
                      rows[i / 2].runs ? "*2\r\n$1\r\n1\r\n$1\r\n1" : "*2\r\n$1\r\n0\r\n$-1"));
+        several_free(&nodes);
+    }
+}
+
+/* The floor stays low for an older write, but one partition's session runs over. */
+TEST(nor_does_one_that_a_full_session_is_about_to_drop)
+{
+    static const struct request_origin mset = { .node = 7, .boot = 1, .seq = 30, .floor = 3 };
+    for (uint32_t runs_over = 0; runs_over < 2; runs_over++) {
+        struct several nodes = three_with("groups", "1");
+        struct request_origin later = mset;
+        for (uint32_t i = 0; i < SESSION_RESULTS_MAX / (2 - runs_over) + 1; i++) {
+            wait_ms(&nodes, i % 100 == 0 ? 100 : 0);
+            later.seq += SESSION_SEQ_STRIDE;
+            CHECK_EQ(propose_numbered(&nodes, "set", "a0", later), PROPOSE_OK);
+        }
+        CHECK_EQ(propose_numbered(&nodes, "mset", "a1b1", mset),
+                 runs_over ? PROPOSE_BUSY : PROPOSE_OK);
+        wait_ms(&nodes, 100);
+        CHECK_EQ(propose_numbered(&nodes, "mset", "a1b1", mset),
+                 runs_over ? PROPOSE_STALE : PROPOSE_OK);
+        CHECK_EQ(number_of(ASK(nodes.leader, "EXISTS", "b")), !runs_over);
         several_free(&nodes);
     }
 }

@@ -4,7 +4,21 @@
 #include "storage/sessions/floors.h"
 
 #include "base/assert.h"
+#include "base/compiler.h"
+#include "base/limits.h"
 #include "base/mem.h"
+#include "base/mutant.h"
+#include "base/order.h"
+
+struct floor {
+    /* Its numbers are the highest of its boot. */
+    struct numbered_write highest;
+    /* It matters until this entry is applied. */
+    uint64_t index;
+    /* At most so many writes are not applied: those up to the entry `mark`, and those since. */
+    uint64_t mark;
+    uint32_t before_mark, since_mark;
+};
 
 void floors_free(struct floors *floors)
 {
@@ -12,28 +26,70 @@ void floors_free(struct floors *floors)
     *floors = (struct floors){ 0 };
 }
 
-void floors_add(struct floors *floors, struct floor floor, uint64_t applied)
+static struct floor *floor_of(struct floors *floors, const struct numbered_write *write,
+                              uint64_t applied)
 {
-    ASSERT(floor.node != 0);
-    uint32_t at = 0;
-    while (at < floors->count && floors->list[at].index > applied) {
-        at++;
+    struct floor *spare = NULL;
+    for (uint32_t i = 0; i < floors->count; i++) {
+        struct floor *floor = &floors->list[i];
+        if (floor->highest.node == write->node && floor->highest.partition == write->partition) {
+            return floor;
+        }
+        spare = spare == NULL && floor->index <= applied ? floor : spare;
     }
-    if (at == floors->count) {
+    if (spare == NULL) {
         floors->list = mem_realloc(floors->list, ++floors->count * sizeof(*floors->list));
+        spare = &floors->list[floors->count - 1];
     }
-    floors->list[at] = floor;
+    *spare = (struct floor){ .highest = *write };
+    return spare;
 }
 
-bool floors_have_passed(const struct floors *floors, uint32_t partition, uint64_t node,
-                        uint64_t boot, uint64_t seq)
+void floors_note(struct floors *floors, const struct numbered_write *write, uint64_t index,
+                 uint64_t applied)
 {
+    ASSERT(write->node != 0);
+    struct floor *floor = floor_of(floors, write, applied);
+    struct numbered_write *highest = &floor->highest;
+    if (LIKELY(write->boot == highest->boot)) {
+        highest->seq = max_u64(highest->seq, write->seq);
+        highest->floor = max_u64(highest->floor, write->floor);
+    } else if (write->boot > highest->boot) {
+        *highest = *write;
+    }
+    if (floor->mark <= applied) {
+        floor->before_mark = floor->index > applied ? floor->since_mark : 0;
+        floor->since_mark = 0;
+        floor->mark = max_u64(floor->index, index);
+    }
+    floor->since_mark++;
+    floor->index = max_u64(floor->index, index);
+}
+
+/* A session that overflows drops its lowest numbers.  It gets to this one only if it is full of
+ * higher ones. */
+enum floor_outlook floors_foresee(const struct floors *floors, const struct numbered_write *write,
+                                  uint32_t results, uint64_t applied)
+{
+    uint64_t coming = 0;
+    bool is_overtaken = false;
     for (uint32_t i = 0; i < floors->count; i++) {
         const struct floor *floor = &floors->list[i];
-        if (floor->node == node && floor_is_above(floor, boot, seq) &&
-            (floor->partition == FLOOR_OF_GROUP || floor->partition == partition)) {
-            return true;
+        const struct numbered_write *highest = &floor->highest;
+        if (highest->node != write->node || highest->boot < write->boot ||
+            floor->index <= applied ||
+            (highest->partition != FLOOR_OF_GROUP && highest->partition != write->partition)) {
+            continue;
         }
+        if ((highest->boot > write->boot || highest->floor > write->seq) &&
+            !MUTANT(MUT_LOGGED_FLOOR_IGNORED)) {
+            return FLOOR_PASSES;
+        }
+        coming += floor->before_mark + floor->since_mark;
+        is_overtaken |= highest->seq > write->seq;
     }
-    return false;
+    return is_overtaken && results + coming > SESSION_RESULTS_MAX &&
+                   !MUTANT(MUT_OVERFLOW_UNFORESEEN)
+               ? FLOOR_MAY_PASS
+               : FLOOR_STAYS_BELOW;
 }

@@ -1,5 +1,5 @@
 /*
- * floors.h — the floors that a leader has logged, and sessions do not know yet.
+ * floors.h — what a leader has logged of each node's writes, and sessions do not know yet.
  *
  * A write may wait at its leader until its node has given it up, and later writes have raised the
  * floor over it.  Each partition judges that alone (sessions.h).  So of a write that is logged in
@@ -9,19 +9,15 @@
  */
 #pragma once
 
-#include "base/order.h"
-
 #include <stdbool.h>
 #include <stdint.h>
 
 /* A write's floor holds for its whole group.  That of a release is for one partition. */
 #define FLOOR_OF_GROUP UINT32_MAX
 
-struct floor {
-    uint64_t node, boot, seq;
+struct numbered_write {
+    uint64_t node, boot, seq, floor;
     uint32_t partition;
-    /* It matters until this entry is applied. */
-    uint64_t index;
 };
 
 /* Of one group.  Zeroed: empty.  It grows with the senders whose entries are under way at once. */
@@ -31,31 +27,18 @@ struct floors {
 };
 
 void floors_free(struct floors *floors);
-/* Only for floors_note. */
-void floors_add(struct floors *floors, struct floor floor, uint64_t applied);
 
-static inline bool floor_is_above(const struct floor *floor, uint64_t boot, uint64_t seq)
-{
-    return floor->boot != boot ? floor->boot > boot : floor->seq > seq;
-}
+/* The write goes into the entry at `index`, or an earlier one.  `applied` is the group's. */
+void floors_note(struct floors *floors, const struct numbered_write *write, uint64_t index,
+                 uint64_t applied);
 
-/* Notes the floor of an entry.  `applied` is the group's applied index. */
-static inline void floors_note(struct floors *floors, struct floor floor, uint64_t applied)
-{
-    for (uint32_t i = 0; i < floors->count; i++) {
-        struct floor *at = &floors->list[i];
-        if (at->node == floor.node && at->partition == floor.partition) {
-            if (floor_is_above(&floor, at->boot, at->seq)) {
-                at->boot = floor.boot;
-                at->seq = floor.seq;
-            }
-            at->index = max_u64(at->index, floor.index);
-            return;
-        }
-    }
-    floors_add(floors, floor, applied);
-}
+enum floor_outlook {
+    FLOOR_STAYS_BELOW,
+    FLOOR_MAY_PASS, /* the session may overflow: ask again when more is applied */
+    FLOOR_PASSES,
+};
 
-/* Whether a floor of this partition has passed that write of the node. */
-bool floors_have_passed(const struct floors *floors, uint32_t partition, uint64_t node,
-                        uint64_t boot, uint64_t seq);
+/* What the logged entries do to a write that is new to its partition's session.  That session has
+ * so many results now. */
+enum floor_outlook floors_foresee(const struct floors *floors, const struct numbered_write *write,
+                                  uint32_t results, uint64_t applied);

@@ -194,6 +194,12 @@ enum session_answer sessions_look(const struct sessions *sessions, uint64_t node
     return SESSION_DONE;
 }
 
+uint32_t sessions_results(const struct sessions *sessions, uint64_t node)
+{
+    uint32_t at = session_place(sessions, node);
+    return at < sessions->count && sessions->list[at].node == node ? sessions->list[at].count : 0;
+}
+
 /* Spills long answers until there is room for one of this size. */
 static void long_make_room(struct sessions *sessions, struct kv *kv, const struct entry *entry,
                            size_t size)

@@ -90,6 +90,8 @@ MUST_USE enum session_answer sessions_look(const struct sessions *sessions, uint
  * sessions_look just called SESSION_NEW; floor <= seq (entry_decode sees to that). */
 void sessions_note(struct sessions *sessions, uint64_t index, uint64_t node, uint64_t boot,
                    uint64_t seq, uint64_t floor, struct slice reply);
+/* How many results the node's session has. */
+uint32_t sessions_results(const struct sessions *sessions, uint64_t node);
 /* What an entry that carries its answer is to carry: nothing that no session would keep. */
 struct slice sessions_answer_to_log(struct slice reply, uint8_t cluster_version);
 
