@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/order.h"
 #include "network/server/conn.h"
 
 enum { DOUBT_LOOKS = REDELIVER_RENEW_MS / REDELIVER_SETTLE_MS };
@@ -223,8 +224,7 @@ uint64_t server_look_at_claims(struct server *server, uint64_t look)
             conn->owed_tickets = conn_tickets(conn);
             conn->owed_look = look;
         }
-        uint64_t age = look - conn->owed_look;
-        ages |= age < 64 ? UINT64_C(1) << age : 0;
+        ages |= UINT64_C(1) << min_u64(look - conn->owed_look, 63);
     }
     return ages;
 }

@@ -65,5 +65,5 @@ bool server_awaits_receipts(const struct server *server);
 void server_collect_receipts(struct server *server);
 /* Notes which connections may wait for the answer to a worker's claim.  `look` counts the periods
  * of REDELIVER_SETTLE_MS.  Bit n of the result says that such an answer is still owed, and was
- * first found missing n looks ago. */
+ * first found missing n looks ago; the last bit also stands for older ones. */
 uint64_t server_look_at_claims(struct server *server, uint64_t look);

@@ -102,7 +102,7 @@ struct redelivery {
     bool has_records;                 /* the last sweep met some */
     /* A probe has been answered, and its SETTLE need not wait for the next look. */
     bool has_probed;
-    uint64_t claim_ages;        /* as the last look has found them (server_look_at_claims) */
+    uint64_t graced_ms;         /* the grace period after the last slow claim ends then */
     uint64_t returned, dropped; /* statistics: elements, and records */
     uint64_t returned_logged;
     /* There are REDELIVER_PACES of these from the first errand on.  Owned. */

@@ -147,17 +147,13 @@ static void probe_answer(struct redeliver_errand *probe)
     }
 }
 
-/* `ages` is the result of server_look_at_claims.  A slow answer that has come since the look before
- * may have freed a worker only just now. */
+/* `ages` is the result of server_look_at_claims. */
 static void probe_look(struct redeliver_errand *probe, uint64_t ages)
 {
     struct dispatch *dispatch = probe->dispatch;
     uint64_t now_ms = dispatch->shard->timer_ms;
-    if ((ages | dispatch->redelivery.claim_ages) >> SLOW_CLAIM_LOOKS != 0 &&
-        !MUTANT(MUT_GRACE_RUNS_FOR_BUSY_WORKER)) {
-        probe->graced_ms =
-            min_u64(now_ms + REDELIVER_GRACE_MS, probe->since_ms + REDELIVER_RENEW_MS);
-    }
+    probe->graced_ms = min_u64(max_u64(probe->graced_ms, dispatch->redelivery.graced_ms),
+                               probe->since_ms + REDELIVER_RENEW_MS);
     uint64_t look = now_ms / REDELIVER_SETTLE_MS, graced = probe->graced_ms / REDELIVER_SETTLE_MS;
     uint64_t oldest = min_u64(look - probe->popped_ms / REDELIVER_SETTLE_MS, 63);
     bool is_owed = look < graced;
@@ -352,10 +348,15 @@ static uint64_t look_at_claims(struct dispatch *dispatch)
 
 static void settle(struct dispatch *dispatch)
 {
+    uint64_t now_ms = dispatch->shard->timer_ms;
     uint64_t ages = look_at_claims(dispatch);
+    if (ages >> SLOW_CLAIM_LOOKS != 0 && !MUTANT(MUT_GRACE_RUNS_FOR_BUSY_WORKER)) {
+        /* Its answer may come until the next look. */
+        dispatch->redelivery.graced_ms = now_ms + REDELIVER_SETTLE_MS + REDELIVER_GRACE_MS;
+    }
     struct arrivals arrived = deliveries_take_arrived(dispatch);
     bool may_fail = server_owes_answers(dispatch->server) ||
-                    dispatch->redelivery.claim_ages >> SLOW_CLAIM_LOOKS != 0 ||
+                    now_ms < dispatch->redelivery.graced_ms ||
                     server_stats(dispatch->server)->given_up != arrived.given_up;
     errands_add(dispatch, may_fail && !MUTANT(MUT_SETTLED_UNPROBED) ? PROBE : SETTLE, &arrived);
     for (struct redeliver_errand *at = dispatch->redelivery.errands; at != NULL; at = at->next) {
@@ -363,7 +364,6 @@ static void settle(struct dispatch *dispatch)
             probe_look(at, ages);
         }
     }
-    dispatch->redelivery.claim_ages = ages;
     struct arrivals held = { 0 };
     deliveries_take_held(dispatch, &held.names);
     errands_add(dispatch, RENEW, &held);
