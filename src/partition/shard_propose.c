@@ -413,7 +413,7 @@ static enum propose_result foresee_parts(const struct shard *shard, const struct
         enum session_answer known =
             sessions_look(sessions, write.node, write.boot, write.seq, &answer);
         enum floor_outlook outlook =
-            known == SESSION_NEW
+            known == SESSION_NEW && !replica_is_drained(replica)
                 ? floors_foresee(&replica->floors, &write, sessions_results(sessions, write.node),
                                  replica->applied)
                 : FLOOR_STAYS_BELOW;

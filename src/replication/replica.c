@@ -287,6 +287,7 @@ void replica_window_truncate(struct replica *replica, uint64_t index)
     if (replica->queued_first > replica->window_last + 1) {
         replica->queued_first = replica->window_last + 1;
     }
+    floors_truncate(&replica->floors, replica->window_last);
 }
 
 void replica_window_forget(struct replica *replica, uint64_t index)
@@ -311,6 +312,7 @@ void replica_log_reset(struct replica *replica, uint64_t index, uint64_t term)
 {
     replica_window_reset(replica, index + 1);
     log_map_reset(&replica->map, index, term);
+    floors_truncate(&replica->floors, index);
     replica->unreadable_index = 0;
 }
 

@@ -66,6 +66,14 @@ void floors_note(struct floors *floors, const struct numbered_write *write, uint
     floor->index = max_u64(floor->index, index);
 }
 
+void floors_truncate(struct floors *floors, uint64_t last)
+{
+    for (uint32_t i = 0; i < floors->count; i++) {
+        floors->list[i].index = min_u64(floors->list[i].index, last);
+        floors->list[i].mark = min_u64(floors->list[i].mark, last);
+    }
+}
+
 /* A session that overflows drops its lowest numbers.  It gets to this one only if it is full of
  * higher ones. */
 enum floor_outlook floors_foresee(const struct floors *floors, const struct numbered_write *write,

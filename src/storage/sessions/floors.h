@@ -32,6 +32,9 @@ void floors_free(struct floors *floors);
 void floors_note(struct floors *floors, const struct numbered_write *write, uint64_t index,
                  uint64_t applied);
 
+/* The entries behind `last` have left the log. */
+void floors_truncate(struct floors *floors, uint64_t last);
+
 enum floor_outlook {
     FLOOR_STAYS_BELOW,
     FLOOR_MAY_PASS, /* the session may overflow: ask again when more is applied */
