@@ -153,6 +153,11 @@ void receipts_doubt(const struct conn *subscriber)
     (void)subscriber;
 }
 
+void receipts_doubt_ended(const struct conn *subscriber)
+{
+    (void)subscriber;
+}
+
 const struct server_stats *server_stats(const struct server *server)
 {
     return &server->stats;
