@@ -17,6 +17,8 @@ from clients import Client, now
 CALM_S, BUSY_S, HURRIED_S = 0.5, 0.15, 0.03
 # Clients hurry for so long before a step, and for so long into it.
 BEFORE_S, AFTER_S = 0.8, 0.7
+# A failure may return the jobs of so long before it, so they have to lie in its step.
+UNSETTLED_S = 2.0
 POLL_S = 0.1
 
 
@@ -61,6 +63,7 @@ class Run:
         self.steps.append(step)
         with self.imitating(step):
             step.served = self.clients_of(node)
+            time.sleep(UNSETTLED_S - BEFORE_S)
             self.pace(HURRIED_S)
             time.sleep(BEFORE_S)
             step.own = self.clients_of(node)
