@@ -20,6 +20,7 @@
  *               durable some seconds before is missing, and never if nothing durable is
  *
  * usage: crash_sim [first seed] [count]     prints one line to repeat a failure
+ * SIM_LOG=1 in the environment prints the node's log.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -105,6 +106,7 @@ struct run {
     struct sim_node *machine;
     struct io *io;
     struct node *node;
+    struct log *log; /* NULL without SIM_LOG */
     struct config config;
     struct tiering tiering;
     struct client clients[CLIENTS];
@@ -418,7 +420,7 @@ static int node_begin(struct run *run, char *error, size_t error_size)
 {
     tiering_boot(&run->tiering, 0, &run->config);
     run->has_node = true;
-    return node_start(run->node, &run->config, run->io, NULL, error, error_size);
+    return node_start(run->node, &run->config, run->io, run->log, error, error_size);
 }
 
 /* Boots until a start gets through (a start may itself be crashed or meet a full disk). */
@@ -449,6 +451,21 @@ static bool node_boot(struct run *run)
     (void)snprintf(run->detail, sizeof(run->detail), "%s", error);
     fail(run, "the node does not start");
     return false;
+}
+
+/* This start has no room for a segment, and perhaps none for the meta file. */
+static void boot_on_full_disk(struct run *run)
+{
+    char error[512] = "";
+    sim_disk_capacity_set(run->machine, 0);
+    run->io = sim_node_boot(run->machine);
+    if (node_begin(run, error, sizeof(error)) == 0 && run->node->shard.damaged_count > 0) {
+        fail(run, "damage reported on a full disk");
+    }
+    bool power_loss = prng_chance(&run->prng, 1, 4);
+    run->may_lose |= power_loss && run->config.appendfsync != AOF_SYNC_ALWAYS;
+    sim_node_crash(run->machine, power_loss);
+    node_drop(run);
 }
 
 static void moment_note(struct run *run)
@@ -849,7 +866,7 @@ static void lose_the_end(struct run *run)
 }
 
 /* Seeds that once failed; run when none are named.  They stay the lives they were. */
-static const uint64_t found_seeds[] = { 835, 1078 };
+static const uint64_t found_seeds[] = { 835, 1078, 1300287 };
 
 static void plan_tiering(struct run *run)
 {
@@ -873,6 +890,10 @@ static bool run_seed(uint64_t seed, struct tiering_counts *sum, uint64_t *out_ha
     struct sim_options calm = sim_options_calm();
     run->world = sim_world_new(seed, &calm);
     run->machine = sim_node_new(run->world, "node1");
+    if (getenv("SIM_LOG") != NULL) {
+        int opened = log_open(&(struct log_options){ .fd = STDERR_FILENO }, &run->log);
+        ASSERT(opened == 0);
+    }
     configure(run);
     plan_tiering(run);
     for (uint32_t i = 0; i < CLIENTS; i++) {
@@ -883,6 +904,9 @@ static bool run_seed(uint64_t seed, struct tiering_counts *sum, uint64_t *out_ha
         draw_faults(run);
         crash_once(run);
         *sim_world_options(run->world) = calm;
+        if (seed % 4 == 1) {
+            boot_on_full_disk(run);
+        }
         sim_disk_capacity_set(run->machine, UINT64_MAX);
         up = run->failure == NULL && node_boot(run);
         for (uint32_t k = 0; up && k < CLIENTS; k++) {
@@ -913,6 +937,7 @@ static bool run_seed(uint64_t seed, struct tiering_counts *sum, uint64_t *out_ha
         buffer_free(&run->clients[i].in);
         buffer_free(&run->clients[i].out);
     }
+    log_close(run->log);
     sim_world_free(run->world);
     config_deinit(&run->config);
     mem_free(run->node);

@@ -841,6 +841,7 @@ static int open_log(struct recovery *recovery)
         .next_sequence = recovery->next_sequence,
         .next_segment = recovery->next_segment,
         .end_offset = end->offset,
+        .lacks_mark = !end->is_marked,
         .reserve_bytes = schedule_reserve_bytes(shard),
     };
     int status = aof_open(recovery->io, &options, &shard->aof);

@@ -83,6 +83,7 @@ struct aof {
     size_t taken;               /* bytes of the durable batch handed back */
     size_t body_max;            /* of the record begun */
     bool mark_is_last;          /* nothing was appended since the last mark */
+    bool found_no_mark;         /* at the end of what earlier processes have written */
     struct aof_watermark noted; /* the newest one written, or on its way */
     uint64_t unnoted_since_ns;  /* UINT64_MAX: there is nothing to say */
     bool has_refused;           /* so is all else, smaller ones too, until the disk gives space */
@@ -172,6 +173,7 @@ int aof_open(struct io *io, const struct aof_options *options, struct aof **out_
     aof->noted = (struct aof_watermark){ options->next_sequence, options->next_sequence };
     aof->unnoted_since_ns = UINT64_MAX;
     aof->mark_is_last = true; /* the new segment's header says that all before it is durable */
+    aof->found_no_mark = options->lacks_mark && !MUTANT(MUT_UNMARKED_STOP_IS_CLEAN);
     if (options->dir == NULL) {
         aof->in_memory = true;
         *out_aof = aof;
@@ -183,7 +185,7 @@ int aof_open(struct io *io, const struct aof_options *options, struct aof **out_
     aof->segments.wanted = room_wanted(aof, 0);
     aof->segments.reserve_bytes = options->reserve_bytes;
     if (result == 0) {
-        result = aof_settle(io, options->dir, options->end_offset);
+        result = aof_settle(io, options->dir, options->end_offset, options->next_sequence);
     }
     if (result == 0) {
         aof_segments_look(&aof->segments);
@@ -239,7 +241,8 @@ static int close_result(const struct aof *aof)
     if (aof_failure(aof) != 0) {
         return aof_failure(aof);
     }
-    return aof->synced_sequence < aof->next_sequence ? -ENOSPC : 0;
+    bool is_unmarked = aof->found_no_mark && aof->segments.current.number == 0;
+    return aof->synced_sequence < aof->next_sequence || is_unmarked ? -ENOSPC : 0;
 }
 
 static void aof_free(struct aof *aof)

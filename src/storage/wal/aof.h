@@ -78,6 +78,7 @@ struct aof_options {
     uint64_t reserve_bytes; /* of the disk that stay free while nothing else is left: for snapshots,
                                and for records that free space (aof_room_to_free); 0: none */
     uint64_t end_offset; /* of the newest segment's records, as recovery read them; 0: not known */
+    bool lacks_mark;     /* the log does not end as after a clean stop (aof_end.is_marked) */
     uint64_t write_bytes_max; /* a larger batch is written in parts; 0: a quarter of the largest
                                  segment */
 };
@@ -87,8 +88,9 @@ struct aof_options {
  * there is space.  < 0: -errno.
  */
 MUST_USE int aof_open(struct io *io, const struct aof_options *options, struct aof **out_aof);
-/* Flushes, syncs, closes; waits for the disk.  < 0 when something was not made durable.  Events of
- * others that arrive meanwhile are dropped: close the log after everything else.  */
+/* Flushes, syncs, closes; waits for the disk.  < 0 when something was not made durable, or when the
+ * log does not end as after a clean stop.  Events of others that arrive meanwhile are dropped:
+ * close the log after everything else. */
 int aof_close(struct aof *aof);
 
 /* Room for a record body of up to `body_max` bytes; write it there, then call aof_record_end.

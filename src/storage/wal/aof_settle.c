@@ -8,6 +8,7 @@
 
 #include "base/buffer.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "io/io.h"
 #include "storage/wal/aof_format.h"
 #include "storage/wal/aof_segments.h"
@@ -24,6 +25,7 @@ struct settling {
     uint64_t bytes_max;  /* of the segment at hand that count */
     uint64_t next_first; /* first sequence of the segment behind it */
     uint64_t durable;    /* records below were durable */
+    uint64_t next_sequence;
 };
 
 static int64_t sync_with_size(struct io *io, int file);
@@ -101,6 +103,31 @@ static int64_t sync_with_size(struct io *io, int file)
     return io_file_run(io, &op);
 }
 
+/* The chunk holds the segment's start.  The caller syncs. */
+static int64_t watermark_lower(const struct settling *settling, int file, uint32_t nonce)
+{
+    struct aof_watermark mark =
+        aof_watermark_read(slice_make(settling->chunk, AOF_SEGMENT_START), nonce);
+    if (mark.written <= settling->next_sequence || MUTANT(MUT_OLD_WATERMARK_STAYS)) {
+        return 0;
+    }
+    char bytes[AOF_WATERMARK_BYTES];
+    mark.written = settling->next_sequence;
+    aof_watermark_write(&mark, nonce, bytes);
+    int64_t result = 0;
+    for (unsigned i = 0; i < AOF_WATERMARKS && result >= 0; i++) {
+        struct io_file_op op = {
+            .kind = IO_FILE_WRITE,
+            .file = file,
+            .data = bytes,
+            .size = sizeof(bytes),
+            .offset = aof_watermark_offset(i),
+        };
+        result = io_file_run(settling->io, &op);
+    }
+    return result;
+}
+
 static int64_t segment_settle(struct settling *settling, const char *path)
 {
     struct io_file_op open = { .kind = IO_FILE_OPEN, .path = path, .flags = IO_FILE_RDWR };
@@ -121,7 +148,8 @@ static int64_t segment_settle(struct settling *settling, const char *path)
         aof_header_read(slice_make(settling->chunk, AOF_SEGMENT_START), &header) == AOF_HEADER_GOOD;
     int64_t result = 0;
     if (!is_good || settling->durable < settling->next_first) {
-        result = rewrite(settling, (int)file);
+        result = is_good ? watermark_lower(settling, (int)file, header.nonce) : 0;
+        result = result < 0 ? result : rewrite(settling, (int)file);
     }
     if (is_good) {
         settling->next_first = header.first_sequence;
@@ -150,7 +178,7 @@ static int64_t file_settle(struct settling *settling, const char *name)
     return 0;
 }
 
-int aof_settle(struct io *io, const char *dir, uint64_t end_offset)
+int aof_settle(struct io *io, const char *dir, uint64_t end_offset, uint64_t next_sequence)
 {
     struct buffer names = { 0 };
     struct io_file_op op = { .kind = IO_FILE_LIST, .path = dir, .list = &names };
@@ -161,6 +189,7 @@ int aof_settle(struct io *io, const char *dir, uint64_t end_offset)
         .chunk = mem_alloc(SETTLE_CHUNK_BYTES),
         .bytes_max = end_offset == 0 ? UINT64_MAX : end_offset,
         .next_first = UINT64_MAX,
+        .next_sequence = next_sequence,
     };
     /* The list is sorted, and so numbers of one width are in order: walk it from its end. */
     size_t end = names.size;
