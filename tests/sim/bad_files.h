@@ -5,6 +5,8 @@
 
 #include "lone.h"
 
+#include "storage/wal/aof_format.h"
+
 enum { PATH_BYTES = 128 };
 
 enum harm { HARM_FLIP, HARM_ZERO, HARM_CUT, HARM_REMOVE, HARMS };
@@ -55,4 +57,14 @@ static inline void scrub(struct machine *machine, int64_t found, int64_t damaged
     buffer_append_byte(&machine->answer, '\0');
     CHECK_EQ(field(machine, "found"), found);
     CHECK_EQ(field(machine, "damaged"), damaged);
+}
+
+/* The next start has no room for a segment.  It can write the meta file, whose spare has a block. */
+static inline void fill_disk(struct machine *machine)
+{
+    static const char block[4096];
+    (void)sim_disk_remove(machine->node, "/data/" AOF_NAME_NEXT);
+    (void)sim_disk_remove(machine->node, "/data/" AOF_NAME_SPARE);
+    sim_disk_write(machine->node, "/data/meta.tmp", slice_make(block, sizeof(block)));
+    sim_disk_capacity_set(machine->node, sim_disk_used(machine->node));
 }

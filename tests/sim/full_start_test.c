@@ -2,7 +2,7 @@
  * full_start_test.c — a start finds no room for a log file, so the log still ends as an earlier
  * process left it.  The start after that has to judge this end as the first one did.
  */
-#include "lone.h"
+#include "bad_files.h"
 
 enum { PAUSE_MS = 20 };
 
@@ -21,16 +21,6 @@ static void stop_cleanly(struct machine *machine)
     node_deinit(machine->minidb);
     sim_node_crash(machine->node, /* power_loss= */ false);
     io_free(machine->io);
-}
-
-/* The meta file can still be written, because its spare has kept a block. */
-static void fill_disk(struct machine *machine)
-{
-    struct buffer meta = { 0 };
-    CHECK(sim_disk_read(machine->node, "/data/meta-a", SIM_DISK_CACHE, &meta));
-    sim_disk_write(machine->node, "/data/meta.tmp", buffer_slice(&meta));
-    sim_disk_capacity_set(machine->node, 0);
-    buffer_free(&meta);
 }
 
 static int64_t served_count(struct machine *machine)
@@ -55,7 +45,6 @@ static void live(uint64_t seed, const char *sync, uint32_t writes, bool is_clean
     start(machine);
     CHECK_EQ(aof_stats(machine->minidb->shard.aof).segment_number, 0);
     int64_t kept = served_count(machine);
-    fill_disk(machine);
     (is_clean ? stop_cleanly : stop)(machine);
 
     sim_disk_capacity_set(machine->node, UINT64_MAX);

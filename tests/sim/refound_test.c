@@ -19,7 +19,15 @@ struct scene {
 };
 
 /* What happens to the new cluster. */
-enum fate { RESTARTS, CRASHES_AT_ONCE, CRASHES_WHILE_SAVING, GROWS, IS_REFOUNDED, FATES };
+enum fate {
+    RESTARTS,
+    CRASHES_AT_ONCE,
+    FINDS_DISK_FULL,
+    CRASHES_WHILE_SAVING,
+    GROWS,
+    IS_REFOUNDED,
+    FATES
+};
 
 static void count_up(struct scene *scene, uint32_t times)
 {
@@ -37,23 +45,30 @@ static void save(const struct scene *scene)
     CHECK(begins(ASK(scene->survivor, "SAVE"), "+OK"));
 }
 
-static void refound(struct scene *scene, bool crashes)
+static void refound(struct scene *scene, enum fate fate)
 {
     struct machine *machine = scene->survivor;
     option(machine, "force-new-cluster", "yes");
     option(machine, "recover", "salvage");
-    if (crashes) { /* The meta file tells of the new cluster, but the log does not. */
+    if (fate == FINDS_DISK_FULL) {
+        fill_disk(machine);
+    }
+    /* The meta file may tell of the new cluster, but the log does not. */
+    if (fate == CRASHES_AT_ONCE || fate == FINDS_DISK_FULL) {
         char error[512];
         struct io *io = sim_node_boot(machine->node);
-        CHECK_EQ(
-            node_start(machine->minidb, &machine->config, io, machine->log, error, sizeof(error)),
-            0);
-        CHECK(machine->minidb->cluster.meta.has_refounded);
+        int status =
+            node_start(machine->minidb, &machine->config, io, machine->log, error, sizeof(error));
+        CHECK(status == 0 ? machine->minidb->cluster.meta.has_refounded
+                          : status == -ENOSPC && fate == FINDS_DISK_FULL);
+        sim_disk_capacity_set(machine->node, UINT64_MAX);
         sim_node_crash(machine->node, /* power_loss= */ false);
         node_deinit(machine->minidb);
         io_free(io);
     }
     start(machine);
+    /* Records with lower numbers would count as the old cluster's, and so as committed. */
+    CHECK(machine->minidb->cluster.log_began >= machine->minidb->cluster.meta.refounded_sequence);
     option(machine, "force-new-cluster", "no");
     option(machine, "recover", "strict");
     /* A follower would get a mapped entry from the log on disk. */
@@ -71,7 +86,7 @@ static void grow(struct scene *scene)
 }
 
 /* `damage` stops the survivor, and sets the counters to what is left. */
-static struct scene refounded_after(void (*damage)(struct scene *), bool crashes)
+static struct scene refounded_after(void (*damage)(struct scene *), enum fate fate)
 {
     struct scene scene = { .nodes = several_new(1, 3) };
     scene.survivor = scene.nodes.machines[0];
@@ -81,14 +96,14 @@ static struct scene refounded_after(void (*damage)(struct scene *), bool crashes
     while (scene.nodes.count > 1) {
         machine_remove(scene.nodes.machines[--scene.nodes.count]);
     }
-    refound(&scene, crashes);
+    refound(&scene, fate);
     return scene;
 }
 
 static void play(void (*damage)(struct scene *))
 {
     for (unsigned fate = 0; fate < FATES && test_failures == 0; fate++) {
-        struct scene scene = refounded_after(damage, fate == CRASHES_AT_ONCE);
+        struct scene scene = refounded_after(damage, (enum fate)fate);
         struct machine *survivor = scene.survivor;
         count_up(&scene, WRITES / 2);
         if (fate == GROWS) {
@@ -97,7 +112,7 @@ static void play(void (*damage)(struct scene *))
             stop(survivor);
             start(survivor); /* Only a start without the option lets it work again. */
             stop(survivor);
-            refound(&scene, /* crashes= */ false);
+            refound(&scene, RESTARTS);
             count_up(&scene, 1);
         } else if (fate == CRASHES_WHILE_SAVING) {
             sim_disk_copy(scene.shelf, survivor->node, /* is_volume= */ true);
@@ -341,7 +356,7 @@ TEST(writes_after_the_salvage_of_a_sole_voter_outlast_a_restart)
     void (*const damages[])(struct scene *) = { lose_partition, lose_entry,   lose_log,
                                                 empty_log,      put_log_back, put_partition_ahead };
     for (size_t i = 0; i < ARRAY_COUNT(damages); i++) {
-        struct scene scene = refounded_after(leave_whole, /* crashes= */ false);
+        struct scene scene = refounded_after(leave_whole, RESTARTS);
         wait_ms(&scene.nodes, 1100);
         damages[i](&scene);
         for (uint32_t starts = 0; starts < 3; starts++) {
@@ -358,7 +373,7 @@ TEST(writes_after_the_salvage_of_a_sole_voter_outlast_a_restart)
 /* What is left of its log says that it votes alone. */
 TEST(a_founder_that_has_lost_the_new_log_does_not_elect_itself)
 {
-    struct scene scene = refounded_after(put_log_back, /* crashes= */ false);
+    struct scene scene = refounded_after(put_log_back, RESTARTS);
     struct machine *joiners[2];
     char path[PATH_BYTES];
     for (uint32_t i = 0; i < 2; i++) {

@@ -518,6 +518,7 @@ static void leave_gap(struct recovery *recovery)
             max_u64(recovery->next_sequence, recovery->options->meta->refounded_sequence);
     }
     uint64_t lost = recovery->next_sequence++;
+    recovery->has_left_gap = true;
     recovery->unexplained += 1;
     recovery->last_damage = lost;
     if (recovery->is_clustered) {
@@ -847,6 +848,10 @@ static int open_log(struct recovery *recovery)
     int status = aof_open(recovery->io, &options, &shard->aof);
     if (status < 0) {
         return fail(recovery, status, "cannot open the log for writing");
+    }
+    if (recovery->has_left_gap && aof_stats(shard->aof).segment_number == 0 &&
+        !MUTANT(MUT_GAP_NOT_WRITTEN)) {
+        return fail(recovery, -ENOSPC, "the log has lost its end, and cannot record that");
     }
     for (uint32_t i = 0; i < aof_reader_segments(recovery->reader); i++) {
         uint64_t number = 0, first = 0, bytes = 0;

@@ -43,6 +43,7 @@ struct recovery {
     uint64_t log_done;   /* bytes of the log that progress knows of */
     uint64_t file_bytes; /* of the snapshot just loaded */
     struct buffer aux;   /* of the snapshot just loaded */
+    bool has_left_gap;   /* before next_sequence; only the next segment's header will show it */
     bool has_foreign;    /* files of another node: refuse to start */
     char *error;
     size_t error_size;
