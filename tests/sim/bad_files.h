@@ -59,7 +59,7 @@ static inline void scrub(struct machine *machine, int64_t found, int64_t damaged
     CHECK_EQ(field(machine, "damaged"), damaged);
 }
 
-/* The next start has no room for a segment.  It can write the meta file, whose spare has a block. */
+/* The next start has no room for a segment.  The meta file still has its spare. */
 static inline void fill_disk(struct machine *machine)
 {
     static const char block[4096];
