@@ -588,7 +588,7 @@ static const struct {
 };
 
 /* The same, of lives that need what plan_extras adds. */
-static const uint64_t found_with_extras[] = { 41054, 41130 };
+static const uint64_t found_with_extras[] = { 41054, 41130, 1500012 };
 
 enum {
     FOUND_SEEDS = sizeof(found_seeds) / sizeof(found_seeds[0]),

@@ -219,6 +219,8 @@ struct sim_key {
     bool is_pair;     /* every operation is a transaction that does the same to {name}~ */
     bool is_spread;   /* that second key is {name~}: of another slot */
     uint32_t lost_on; /* a set: followers that have lost it or its twin, and cannot know */
+    uint32_t lost_in; /* a set: the partitions in which that has happened */
+    bool is_misled;   /* such a follower has come to lead, so its history is not judged */
     uint32_t number;
     uint32_t operations, pending, unanswered;
     uint32_t first_op, last_op; /* linked by next_of_key */
@@ -415,6 +417,8 @@ uint32_t sim_memory_rot(struct sim *sim, bool spares_leaders);
 void sim_memory_rot_leaders(struct sim *sim);
 /* All replicas are equal again, so nothing is excused any more. */
 void sim_memory_mended(struct sim *sim);
+/* Whether a node that has lost the key leads its group now. */
+bool sim_memory_misleads(const struct sim *sim, const struct sim_key *key);
 
 /* sim_back.c */
 void sim_back(struct sim *sim);

@@ -157,6 +157,7 @@ void sim_op_end(struct sim *sim, struct sim_op *op, enum op_fate fate)
     op->fate = fate;
     op->returned = fate == OP_UNKNOWN ? LIN_NEVER : ++history->clock;
     history->keys[op->key].pending -= 1;
+    history->keys[op->key].is_misled |= sim_memory_misleads(sim, &history->keys[op->key]);
     history->keys[op->key].unanswered += fate == OP_UNKNOWN && sim_op_is_write(op);
     history->answered += fate == OP_ANSWERED;
     history->refused += fate == OP_REFUSED;
@@ -257,6 +258,10 @@ void sim_history_check(struct sim *sim)
     struct buffer values = { 0 };
     for (uint32_t key = 0; key < sim->history.keys_count && sim->invariant == NULL; key++) {
         if (sim->history.keys[key].class == KEY_BRIEF) {
+            continue;
+        }
+        if (sim->history.keys[key].is_misled) {
+            sim_say(sim, "key %s: a node that had lost it has led", sim->history.keys[key].name);
             continue;
         }
         check_key(sim, key, ops, numbers, &values);

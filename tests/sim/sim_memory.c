@@ -7,7 +7,8 @@
  * A key that is gone or there again, with counts and sums to match, stands for a mistake of this
  * program.  A replica cannot know of that by itself, and serves it until replicas are compared.  So
  * while clients read, a leader's bytes alone change, and one kind of read may be wrong: that of a
- * key which a follower has lost, through that follower (docs/operations/REPAIR.md).
+ * key which a follower has lost, through that follower (docs/operations/REPAIR.md).  If a leader
+ * hands over to that follower meanwhile, nothing can be said of that key.
  */
 #include "base/assert.h"
 #include "invariants/checks.h"
@@ -45,12 +46,14 @@ static uint32_t voters_of(const struct sim *sim, uint32_t group, uint32_t *out_l
 
 static void note_lost(const struct sim_machine *machine, struct slice name)
 {
+    uint32_t partition = keyspace_partition(&machine->node->shard.keyspace, name);
     const struct sim_history *history = &machine->sim->history;
     for (uint32_t i = 0; i < history->keys_count; i++) {
         struct sim_key *key = &history->keys[i];
         if (slice_equal(name, slice_from(key->name)) ||
             slice_equal(name, slice_from(sim_twin_of(key).name))) {
             key->lost_on |= 1u << machine->number;
+            key->lost_in |= 1u << partition;
         }
     }
 }
@@ -156,6 +159,18 @@ void sim_memory_mended(struct sim *sim)
         sim->machines[i].bad_memory = 0;
     }
     for (uint32_t i = 0; i < sim->history.keys_count; i++) {
-        sim->history.keys[i].lost_on = 0;
+        sim->history.keys[i].lost_on = sim->history.keys[i].lost_in = 0;
     }
+}
+
+bool sim_memory_misleads(const struct sim *sim, const struct sim_key *key)
+{
+    for (uint32_t left = key->lost_in; left != 0; left &= left - 1) {
+        uint32_t leader = 0;
+        if (voters_of(sim, (uint32_t)__builtin_ctz(left), &leader) != 0 &&
+            (key->lost_on >> leader & 1) != 0) {
+            return true;
+        }
+    }
+    return false;
 }
