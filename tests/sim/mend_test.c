@@ -146,6 +146,26 @@ TEST(a_wrong_leader_hands_over_though_nobody_reads)
     end_all_right(&nodes);
 }
 
+/* Each replica runs a logged command on its own value.  A script runs on the leader alone, and its
+ * result is logged: that is the limit which docs/operations/REPAIR.md states. */
+TEST(a_command_at_a_wrong_leader_is_mended_but_a_script_is_not)
+{
+    struct several nodes = filled(5, 3);
+    CHECK(begins(ASK(nodes.leader, "MSET", "{k}command", "41", "{k}script", "41"), "+OK"));
+    wait_ms(&nodes, 1000);
+    put_off_comparing(&nodes);
+    drop(&nodes, nodes.leader, "{k}command");
+    drop(&nodes, nodes.leader, "{k}script");
+    CHECK(begins(ASK(nodes.leader, "EVAL", "return redis.call('INCR', KEYS[1])", "1", "{k}script"),
+                 ":1"));
+    CHECK(begins(ASK(nodes.leader, "INCR", "{k}command"), ":1"));
+    verify_suspect(verify_on(nodes.leader), nodes.partition);
+    wait_ms(&nodes, 8000);
+    CHECK(begins(ASK(nodes.first, "GET", "{k}command", "ALL"), "$2\r\n42"));
+    CHECK(begins(ASK(nodes.first, "GET", "{k}script", "ALL"), "$1\r\n1"));
+    end_all_right(&nodes);
+}
+
 static struct sessions *sessions_on(const struct several *nodes, const struct machine *machine)
 {
     return &machine->minidb->shard.sessions[nodes->partition];
