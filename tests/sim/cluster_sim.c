@@ -35,7 +35,8 @@
  *   I6   equal state at equal index, before and after restarts
  *   I7   configurations that follow each other have no two disjoint majorities
  *   I9   per key, everything but ANY reads is linearizable; unanswered writes happen once or never.
- *        Only a follower that has lost a key with its checksums intact may answer wrongly for it
+ *        Only a follower that has lost a key with its checksums intact may answer wrongly for it;
+ *        if that follower comes to lead, the key is judged up to its loss
  *   I10  acknowledged: committed, and with appendfsync always on a majority's platters
  *   I11  refused for certain: never happens
  *   I12  a session's repeated write is applied once
@@ -391,7 +392,7 @@ static void rest(struct sim *sim)
 
 struct outcome {
     bool passed;
-    uint32_t keys, not_judged, kills, deltas, log_fetches, layouts, transfers, searches;
+    uint32_t keys, not_judged, misled, kills, deltas, log_fetches, layouts, transfers, searches;
     uint64_t hash, virtual_ns, turns, operations;
     struct tiering_counts tiering;
     char invariant[64];
@@ -448,7 +449,8 @@ static void be_busy(struct sim *sim)
 }
 
 /* I31: what memory has not kept is found and mended.  Clients see none of it, except a key that a
- * follower has lost with its checksums intact, if they read it through that follower. */
+ * follower has lost with its checksums intact, if they read it through that follower, or if that
+ * follower comes to lead. */
 static void memory(struct sim *sim)
 {
     bool is_busy = sim->seed % 4 == 0; /* it takes as long as all the rest */
@@ -730,6 +732,7 @@ static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_ki
         .operations = sim->history.count,
         .keys = sim->history.keys_count,
         .not_judged = sim->history.not_judged,
+        .misled = sim->history.has_misled,
         .kills = sim->kills,
         .deltas = sim->deltas,
         .log_fetches = sim->log_fetches,
@@ -837,6 +840,21 @@ static int run_points(const struct arguments *arguments)
     return failed > 0;
 }
 
+static void outcome_add(struct outcome *sum, const struct outcome *outcome)
+{
+    sum->virtual_ns += outcome->virtual_ns;
+    sum->turns += outcome->turns;
+    sum->keys += outcome->keys;
+    sum->deltas += outcome->deltas;
+    sum->log_fetches += outcome->log_fetches;
+    sum->layouts += outcome->layouts;
+    sum->transfers += outcome->transfers;
+    sum->searches += outcome->searches;
+    tiering_counts_add(&sum->tiering, &outcome->tiering);
+    sum->not_judged += outcome->not_judged;
+    sum->misled += outcome->misled;
+}
+
 int main(int argc, char **argv)
 {
     struct arguments arguments = arguments_read(argc, argv);
@@ -871,16 +889,7 @@ int main(int argc, char **argv)
             }
         }
         *(outcome.passed ? &passed : &failed) += 1;
-        sum.virtual_ns += outcome.virtual_ns;
-        sum.turns += outcome.turns;
-        sum.keys += outcome.keys;
-        sum.deltas += outcome.deltas;
-        sum.log_fetches += outcome.log_fetches;
-        sum.layouts += outcome.layouts;
-        sum.transfers += outcome.transfers;
-        sum.searches += outcome.searches;
-        tiering_counts_add(&sum.tiering, &outcome.tiering);
-        sum.not_judged += outcome.not_judged;
+        outcome_add(&sum, &outcome);
         (void)fflush(stdout);
     }
     (void)clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &end);
@@ -899,6 +908,10 @@ int main(int argc, char **argv)
     if (sum.not_judged * 100 > sum.keys) {
         printf("FAIL the histories of %u of %u keys were too hard to judge\n", sum.not_judged,
                sum.keys);
+        failed++;
+    }
+    if (sum.misled > 2 + passed / 20) {
+        printf("FAIL in %u lives a key was judged only up to its loss\n", sum.misled);
         failed++;
     }
     printf("cluster_sim: %" PRIu64 " passed, %" PRIu64 " failed\n", passed, failed);

@@ -220,7 +220,8 @@ struct sim_key {
     bool is_spread;   /* that second key is {name~}: of another slot */
     uint32_t lost_on; /* a set: followers that have lost it or its twin, and cannot know */
     uint32_t lost_in; /* a set: the partitions in which that has happened */
-    bool is_misled;   /* such a follower has come to lead, so its history is not judged */
+    uint64_t lost_at; /* the history's clock at the first such loss; 0: there was none */
+    bool is_misled;   /* such a follower has come to lead: the history is judged up to the loss */
     uint32_t number;
     uint32_t operations, pending, unanswered;
     uint32_t first_op, last_op; /* linked by next_of_key */
@@ -267,6 +268,7 @@ struct sim_history {
     uint64_t clock;
     uint64_t answered, refused, unknown;
     uint32_t not_judged; /* keys whose histories were too hard for the checker */
+    bool has_misled;     /* a key was judged only up to its loss */
 };
 
 void sim_history_init(struct sim_history *history, const struct sim_plan *plan);

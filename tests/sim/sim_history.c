@@ -167,8 +167,11 @@ void sim_op_end(struct sim *sim, struct sim_op *op, enum op_fate fate)
 
 /* ── I9 ──────────────────────────────────────────────────────────────────────────────────────── */
 
-static bool belongs(const struct sim_op *op)
+static bool belongs(const struct sim_key *key, const struct sim_op *op)
 {
+    if (key->is_misled && op->invoked > key->lost_at) {
+        return false;
+    }
     if (op->fate == OP_REFUSED || op->fate == OP_PENDING) {
         return op->fate == OP_PENDING && sim_op_is_write(op);
     }
@@ -219,7 +222,7 @@ static void check_key(struct sim *sim, uint32_t key, struct lin_op *ops, uint32_
     for (uint32_t i = sim->history.keys[key].first_op; i != UINT32_MAX;
          i = sim->history.ops[i].next_of_key) {
         const struct sim_op *op = &sim->history.ops[i];
-        if (!belongs(op)) {
+        if (!belongs(&sim->history.keys[key], op)) {
             continue;
         }
         sim_op_value(sim, op, &value);
@@ -261,8 +264,8 @@ void sim_history_check(struct sim *sim)
             continue;
         }
         if (sim->history.keys[key].is_misled) {
+            sim->history.has_misled = true;
             sim_say(sim, "key %s: a node that had lost it has led", sim->history.keys[key].name);
-            continue;
         }
         check_key(sim, key, ops, numbers, &values);
     }

@@ -8,7 +8,7 @@
  * program.  A replica cannot know of that by itself, and serves it until replicas are compared.  So
  * while clients read, a leader's bytes alone change, and one kind of read may be wrong: that of a
  * key which a follower has lost, through that follower (docs/operations/REPAIR.md).  If a leader
- * hands over to that follower meanwhile, nothing can be said of that key.
+ * hands over to that follower meanwhile, nothing can be said of that key from its loss on.
  */
 #include "base/assert.h"
 #include "invariants/checks.h"
@@ -54,6 +54,7 @@ static void note_lost(const struct sim_machine *machine, struct slice name)
             slice_equal(name, slice_from(sim_twin_of(key).name))) {
             key->lost_on |= 1u << machine->number;
             key->lost_in |= 1u << partition;
+            key->lost_at = key->lost_at != 0 ? key->lost_at : history->clock;
         }
     }
 }
