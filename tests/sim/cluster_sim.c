@@ -910,9 +910,11 @@ int main(int argc, char **argv)
                sum.keys);
         failed++;
     }
-    if (sum.misled > 2 + passed / 20) {
-        printf("FAIL in %u lives a key was judged only up to its loss\n", sum.misled);
-        failed++;
+    if (sum.misled > 0) {
+        bool is_often = sum.misled > 2 + passed / 20;
+        printf("%sin %u lives a key was judged only up to its loss\n", is_often ? "FAIL " : "",
+               sum.misled);
+        failed += is_often;
     }
     printf("cluster_sim: %" PRIu64 " passed, %" PRIu64 " failed\n", passed, failed);
     return failed > 0;

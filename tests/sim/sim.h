@@ -417,7 +417,7 @@ void sim_rot_check(struct sim_machine *machine);
 uint32_t sim_memory_rot(struct sim *sim, bool spares_leaders);
 /* Bits flip in the values of leaders. */
 void sim_memory_rot_leaders(struct sim *sim);
-/* All replicas are equal again, so nothing is excused any more. */
+/* All replicas are equal again, so only keys that were misled stay excused. */
 void sim_memory_mended(struct sim *sim);
 /* Whether a node that has lost the key leads its group now. */
 bool sim_memory_misleads(const struct sim *sim, const struct sim_key *key);

@@ -44,6 +44,7 @@ static uint32_t voters_of(const struct sim *sim, uint32_t group, uint32_t *out_l
     return is_whole && (voters & ~sim->core) == 0 ? voters : 0;
 }
 
+/* Keys are lost only while clients are idle, so no answer spans the end of what is judged. */
 static void note_lost(const struct sim_machine *machine, struct slice name)
 {
     uint32_t partition = keyspace_partition(&machine->node->shard.keyspace, name);
