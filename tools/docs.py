@@ -20,7 +20,8 @@ ORDER, FIGURES = "src/request/front/order.def", "src/services/stats/figures.def"
 # The columns of that table: what a connection may have under way.
 EARLIER = {"PLAIN": "a request of one group", "WATCH": "`WATCH`",
            "QUORUM_READ": "a `QUORUM` read of its group", "SPANNING": "a request across groups",
-           "ORDERED": "a request of an ordered pipeline", "PUBLISH": "`PUBLISH`"}
+           "ORDERED": "a request of an ordered pipeline", "PUBLISH": "`PUBLISH`",
+           "UNLOGGED": "a read of its keys that cannot be logged"}
 # Commands that Redis does not have, by topic; a container stands for its subcommands.
 OWN_COMMANDS = [
     ("Versions", "TRANSACTIONS.md#versions-and-conditions", "getv, setv"),

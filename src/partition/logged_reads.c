@@ -18,20 +18,19 @@ static uint64_t kept_bytes_max(uint8_t cluster_version)
                                                                      : LOGGED_READ_BYTES_MAX;
 }
 
-static bool has_small_values(const struct shard *shard, uint32_t partition,
-                             const struct proposal *read)
+static bool has_small_values(const struct shard *shard, const struct call *read)
 {
     uint64_t bytes = 0;
-    for (struct key_walk walk = { 0 };
-         command_key_next(read->command, read->argc, read->argv, &walk);) {
-        bytes += forecast_value_bytes(shard, partition, read->argv[walk.at]);
+    for (struct key_walk walk = { 0 }; call_key_next(read, &walk);) {
+        struct slice key = read->argv[walk.at];
+        bytes += forecast_value_bytes(shard, keyspace_partition(&shard->keyspace, key), key);
     }
     return bytes <= LOGGED_READ_VALUE_BYTES_MAX;
 }
 
 /* Every replica is going to run it, also at a start.  A short reply can be much work (BITCOUNT),
  * and a small value can make a long reply (SRANDMEMBER with a negative count). */
-static bool is_cheap(const struct shard *shard, uint32_t partition, const struct proposal *read)
+static bool is_cheap(const struct shard *shard, const struct call *read)
 {
     struct forecast reply = forecast_reply(shard, read->command, read->argc, read->argv);
     uint8_t shape = forecast_shapes[read->command->id];
@@ -42,13 +41,29 @@ static bool is_cheap(const struct shard *shard, uint32_t partition, const struct
     }
     bool may_scan = shape == SHAPE_SHORT && (read->command->flags & COMMAND_FAST) == 0;
     uint64_t most = 2 * kept_bytes_max(shard->keyspace.cluster_version); /* it goes by averages */
-    return reply.is_guess || may_scan ? has_small_values(shard, partition, read)
-                                      : reply.bytes <= most;
+    return reply.is_guess || may_scan ? has_small_values(shard, read) : reply.bytes <= most;
+}
+
+bool logged_read_is_cheap(const struct shard *shard, const struct call *read)
+{
+    if (read->command->id != COMMAND_ID_exec) {
+        return (read->command->flags & COMMAND_SCRIPT) != 0 || is_cheap(shard, read);
+    }
+    struct call call;
+    for (uint32_t at = 1; calls_next(read->argc, read->argv, &at, &call);) {
+        if (call.command != NULL && call.command->id != COMMAND_ID_watch &&
+            (call.command->flags & COMMAND_SCRIPT) == 0 && !is_cheap(shard, &call)) {
+            return false;
+        }
+    }
+    return forecast_reply(shard, read->command, read->argc, read->argv).bytes <=
+           2 * kept_bytes_max(shard->keyspace.cluster_version);
 }
 
 uint32_t logged_read_seed(struct shard *shard, uint32_t partition, const struct proposal *read)
 {
-    if (!is_cheap(shard, partition, read) || group_is_disputed(&shard->groups[partition])) {
+    struct call call = { .command = read->command, .argc = read->argc, .argv = read->argv };
+    if (!is_cheap(shard, &call) || group_is_disputed(&shard->groups[partition])) {
         return read->is_shadow ? LOGGED_SHADOW_UNKEPT : LOGGED_READ_UNKEPT;
     }
     uint32_t odd = (uint32_t)prng_next(&shard->prng) | 1;

@@ -8,10 +8,15 @@
  * If the leader expects a long answer, it gives the entry the seed LOGGED_READ_UNKEPT.  Then all
  * keep that error, and only the replica at which somebody waits runs the read.  Other seeds are
  * odd, except those of shadows.  No client waits for a shadow, so nobody runs one that is not kept.
+ *
+ * A shadow that is no plain read of one partition runs over an overlay (overlay.h) instead, and only
+ * its answer is logged.
  */
 #pragma once
 
+#include "command/calls.h"
 #include "partition/shard.h"
+#include "services/table.h"
 
 enum { LOGGED_READ_UNKEPT = 0, LOGGED_SHADOW_UNKEPT = 2 };
 
@@ -19,6 +24,17 @@ enum { LOGGED_READ_UNKEPT = 0, LOGGED_SHADOW_UNKEPT = 2 };
     "UNKNOWN the answer to the read was lost, and a later write of this connection may have "      \
     "changed its keys since"
 
+/* Whether it is a read that can be logged in one of these ways. */
+static inline bool logged_read_is_possible(const struct command *command, uint32_t argc,
+                                           const struct slice *argv)
+{
+    uint32_t others = COMMAND_WRITE | COMMAND_KEYSPACE | COMMAND_NOMULTI;
+    return (command_effect(command, argc, argv) & (COMMAND_READ | others)) == COMMAND_READ &&
+           command->id != COMMAND_ID_watch;
+}
+
+/* False if the read may take long or have a long answer, as far as that can be told before. */
+bool logged_read_is_cheap(const struct shard *shard, const struct call *read);
 /* At the leader: the seed of the read's entry. */
 uint32_t logged_read_seed(struct shard *shard, uint32_t partition, const struct proposal *read);
 bool logged_read_is_shadow(const struct entry *entry);

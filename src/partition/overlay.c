@@ -29,6 +29,7 @@ enum {
 };
 
 const char overlay_outside[] = "-CROSSSLOT Keys in request don't hash to the same slot\r\n";
+static const char lost_answer[] = "-" READ_LOST_ITS_PLACE "\r\n";
 static const char damaged[] = "damage would go into the log";
 static const char not_alone[] = "pieces are for one request at a time";
 
@@ -159,6 +160,32 @@ static bool is_ordered_or_locked(struct effects_guard *base, uint32_t partition,
             guard->locks->guard.is_locked(&guard->locks->guard, partition, key, may_change));
 }
 
+/* It refuses nothing itself. */
+struct listing_guard {
+    struct effects_guard guard;
+    struct effects_guard *next; /* may be NULL */
+    struct overlay_request *request;
+};
+
+static bool lists_hidden_key(struct effects_guard *base, uint32_t partition,
+                             const struct effects_key *key, bool may_change)
+{
+    struct listing_guard *guard = OWNER_OF(base, struct listing_guard, guard);
+    if (key == NULL) {
+        changed_keys_add_all(&guard->request->changed);
+    } else if (!database_is_catalog(key->name) && !declares(&guard->request->sent, key->name)) {
+        changed_keys_add(&guard->request->changed, key->hash);
+    }
+    return guard->next != NULL && guard->next->is_locked(guard->next, partition, key, may_change);
+}
+
+static bool may_read_hidden_keys(const struct overlay_request *request)
+{
+    const struct call *sent = &request->sent;
+    return UNLIKELY(request->is_shadow | request->lists_keys) &&
+           (command_effect(sent->command, sent->argc, sent->argv) & COMMAND_OTHER_KEYS) != 0;
+}
+
 static void run_guarded(struct shard *shard, struct overlay_request *request,
                         struct command_ctx *ctx)
 {
@@ -168,6 +195,11 @@ static void run_guarded(struct shard *shard, struct overlay_request *request,
     shard->effects.guard = shard->effects.is_independent ? &independent.guard
                            : locks_may_be(shard)         ? &guard.guard
                                                          : NULL;
+    struct listing_guard listing = { { lists_hidden_key }, shard->effects.guard, request };
+    if (may_read_hidden_keys(request)) {
+        changed_keys_begin(&request->changed);
+        shard->effects.guard = &listing.guard;
+    }
     shard->effects.preparsed = request->preparsed;
     struct buffer cold = { 0 };
     shard->effects.cold = request->may_wait_for_disk && shard->tier != NULL ? &cold : NULL;
@@ -237,6 +269,19 @@ static void judge_run(struct shard *shard, struct overlay_request *request, bool
         request->origin.node != 0 && !is_spoiled && (is_final || is_numbered_by_node(request));
 }
 
+/* The read of a shadow is judged by the keys that it declares (exec/forward/forward_held.c). */
+static void judge_shadow(const struct shard *shard, struct overlay_request *shadow)
+{
+    bool has_hidden_keys =
+        may_read_hidden_keys(shadow) && shadow->changed.size != CHANGED_KEYS_HEAD_BYTES;
+    if (shadow->is_abandoned || (has_hidden_keys && !MUTANT(MUT_SHADOW_READS_HIDDEN_KEYS)) ||
+        logged_read_kept(buffer_slice(&shadow->answer), shard->keyspace.cluster_version).data !=
+            shadow->answer.data) {
+        shadow->answer.size = 0;
+        buffer_append_text(&shadow->answer, lost_answer);
+    }
+}
+
 /* False: it is abandoned or put back, and has changed the overlay.  *clock_ns moves from its
  * start to its end, which saves reading the clock twice between two requests. */
 static bool run_one(struct shard *shard, struct overlay_request *request, uint64_t *clock_ns)
@@ -286,8 +331,12 @@ static bool run_one(struct shard *shard, struct overlay_request *request, uint64
     judge_run(shard, request, reply.is_error, has_changed,
               /* is_spoiled= */ seals_broken != broken);
     bool is_clean = !request->is_abandoned || (!has_changed && !effects->is_too_large);
-    if (UNLIKELY(effects->is_outside)) { /* MONITOR gets its calls from its next run */
+    /* MONITOR gets the calls from another run. */
+    if (UNLIKELY(effects->is_outside | request->is_shadow)) {
         postbox_soon_take_back(shard->keyspace.postbox, shown);
+    }
+    if (UNLIKELY(request->is_shadow)) {
+        judge_shadow(shard, request);
     }
     effects->is_abandoned = effects->is_outside = false;
     if (!request->is_abandoned) {
@@ -477,6 +526,10 @@ static void answer(struct shard *shard, struct replica *replica, struct overlay_
     bool is_sure =
         replica_may_read(replica, shard->consensus->now_ms) || MUTANT(MUT_OVERLAY_UNCONFIRMED);
     bool is_settled = replica_is_drained(replica) || MUTANT(MUT_SPECULATION_ANSWERED);
+    if (UNLIKELY(request->lists_keys)) {
+        answer_announce_repeated(&shard->answers, &request->asker,
+                                 slice_make(request->changed.bytes, request->changed.size));
+    }
     if (!is_logged && is_sure && is_settled) {
         answer_replay(&shard->answers, &request->asker, request->sent.command,
                       buffer_slice(&request->answer), 0);
@@ -555,6 +608,11 @@ static bool run_all(struct shard *shard, const struct replica *replica,
             return true;
         }
         request->is_answered = was_done_before(shard, request);
+        if (UNLIKELY(request->is_shadow) && !request->is_answered &&
+            !logged_read_is_cheap(shard, &request->sent)) {
+            abandon(request, lost_answer);
+            continue;
+        }
         bool is_clean = request->is_answered || run_one(shard, request, &clock_ns);
         if (is_put_back(request)) {
             *count = i;

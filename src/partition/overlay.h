@@ -44,7 +44,7 @@ struct overlay_request {
     /* Unless this is 0, the request may not publish, and may use only the keys that it declares and
      * those that match the independent patterns with this fingerprint. */
     uint32_t independent_by;
-    bool is_write, is_logged_read, is_shadow;
+    bool is_write, is_logged_read, is_shadow, lists_keys; /* as in struct request */
     bool is_guest; /* it could run without an overlay, and is postponed if it cannot be logged */
     bool may_wait_for_disk;
     bool is_beside_pieces; /* another request's are under way in the group */
@@ -58,7 +58,8 @@ struct overlay_request {
     bool needs_drain;      /* likewise: it cannot run over unapplied entries */
     struct locked_key met; /* likewise, if it has come upon one */
     uint32_t cold_ticket;  /* likewise, unless 0: values are being read for it */
-    /* These are logged with the answer, if the request is a node's and may not name its keys. */
+    /* These are logged with the answer, if the request is a node's and may not name its keys.
+     * For a shadow, or with `lists_keys`, they are the keys that it has used and not declared. */
     struct changed_keys changed;
 };
 

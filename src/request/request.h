@@ -48,6 +48,7 @@ struct request {
     bool has_run;        /* a read that shares the time of its batch in the statistics */
     bool is_logged_read; /* its reply is kept, so it counts as a write (partition/logged_reads.h) */
     bool is_shadow;      /* a logged read that copies another one, and counts in no statistics */
+    bool lists_keys;     /* a read whose leader says which undeclared keys it has used */
     struct asker asker;
     uint64_t since_ms; /* see request_deadline_ms; 0: it has not waited */
 

@@ -22,6 +22,8 @@ enum {
     NAME_BYTES_MAX = 64, /* of a command: the longest has a third of it */
 };
 
+static const uint64_t SOURCE_LISTS_KEYS = UINT64_C(1) << 48; /* FEATURE_JUDGED_READS */
+
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 
 static size_t text_size(size_t bytes)
@@ -76,7 +78,8 @@ size_t forward_wire_request_write(const struct forward_wire_request *request, st
                                   char *to)
 {
     bool has_origin = request->origin.node != 0;
-    uint64_t source = (uint64_t)request->independent_by << 16 | request->source;
+    uint64_t source = (uint64_t)request->independent_by << 16 | request->source |
+                      (request->lists_keys ? SOURCE_LISTS_KEYS : 0);
     ASSERT(call.size > 0);
     ASSERT(!has_origin || request->origin.floor <= request->origin.seq);
     store_u64(to, request->id);
@@ -145,6 +148,7 @@ bool forward_wire_request_read(struct slice *left, struct forward_wire_request *
     uint64_t source = (flags & FLAG_HAS_SOURCE) != 0 ? wire_number(&wire) : 0;
     out->source = (uint16_t)source;
     out->independent_by = (uint32_t)(source >> 16);
+    out->lists_keys = (source & SOURCE_LISTS_KEYS) != 0;
     if (wire.has_failed || group > UINT32_MAX) {
         return false;
     }

@@ -25,7 +25,8 @@
  * keys that the write has changed (db/changed_keys.h), or nothing.  And a read with an origin that
  * is not marked as a write is a shadow (request/exec/forward/forward_pairs.c).  The 32 bits
  * of `source` above its lowest 16 may hold the fingerprint of the patterns by which the request is
- * independent (request/common/independent.h).
+ * independent (request/common/independent.h).  With the next bit, a read asks for an answer of the
+ * kind FORWARD_ANSWER_REPEATED that has the keys which it has used without declaring them.
  *
  * The reply may have marks of gaps (loans.h) when the id has the bit REQUEST_TAKES_GAPS.
  *
@@ -44,6 +45,7 @@ struct forward_wire_request {
     uint64_t term;
     bool is_write, follows_writes;
     bool is_shadow;               /* request.is_shadow; it is a write with an origin */
+    bool lists_keys;              /* request.lists_keys; from cluster version 0.7 on */
     bool is_resp;                 /* request.is_resp; from cluster version 0.4 on */
     bool precedes_overlay;        /* likewise; from 0.5 on */
     uint16_t source;              /* request.source */

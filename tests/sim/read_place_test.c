@@ -12,7 +12,7 @@ static const char lost[] = "-UNKNOWN the answer to the read was lost";
 static const struct pair {
     const char *requests;
     const char *read, *write; /* their replies */
-    bool is_logged;
+    bool survives;            /* the read has its answer after a crash */
 } pairs[] = {
     { "GET k\r\nDEL k\r\n", "$5\r\ntoken\r\n", ":1\r\n", true },
     { "EXISTS k\r\nSET {k}other 1\r\nDEL none k\r\n", ":1\r\n", "+OK\r\n:1\r\n", true },
@@ -20,16 +20,29 @@ static const struct pair {
       "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:0\r\n", true },
     { "GET k\r\nEVAL \"return redis.call('DEL', KEYS[1])\" 1 k\r\n", "$5\r\ntoken\r\n", ":1\r\n",
       true },
-    { "DBSIZE\r\nDEL k\r\n", ":1\r\n", ":1\r\n", false },
-    { "KEYS k\r\nDEL k\r\n", "*1\r\n$1\r\nk\r\n", ":1\r\n", false },
+    { "DBSIZE\r\nDEL k\r\n", ":1\r\n", ":1\r\n", true },
+    { "KEYS k\r\nDEL k\r\n", "*1\r\n$1\r\nk\r\n", ":1\r\n", true },
+    { "EXEC 1 DBSIZE\r\nDEL k\r\n", "*1\r\n:1\r\n", ":1\r\n", true },
     { "MGET {k}none k\r\nMSET {k}other 1 k new\r\n", "*2\r\n$-1\r\n$5\r\ntoken\r\n", "+OK\r\n",
-      false },
+      true },
+    { "MGET a b k k\r\nDEL k\r\n", "*4\r\n$-1\r\n$-1\r\n$5\r\ntoken\r\n$5\r\ntoken\r\n", ":1\r\n",
+      true },
+    { "EVAL_RO \"return redis.call('GET', KEYS[2])\" 2 a k\r\nDEL k\r\n", "$5\r\ntoken\r\n",
+      ":1\r\n", true },
+    { "OBJECT ENCODING k\r\nDEL k\r\n", "$6\r\nembstr\r\n", ":1\r\n", true },
+    { "GET k\r\nONCE app 1 EVAL \"return redis.call('INCRBY', KEYS[1], 0)\" 1 n\r\n",
+      "$5\r\ntoken\r\n", ":0\r\n", true },
+    { "EVAL_RO \"return redis.call('GET', 'k')\" 1 {k}other\r\nDEL a\r\n", "$5\r\ntoken\r\n",
+      ":0\r\n", true },
     { "STRLEN k\r\nEVAL \"return redis.call('DEL', 'k')\" 1 {k}other\r\n", ":5\r\n", ":1\r\n",
       false },
     { "EVAL_RO \"return redis.call('GET', 'k')\" 1 {k}other\r\nDEL k\r\n", "$5\r\ntoken\r\n",
       ":1\r\n", false },
-    { "EXEC 2 EXISTS k 2 STRLEN k\r\nAPPEND k !\r\n", "*2\r\n:1\r\n:5\r\n", ":6\r\n", false },
+    { "EXEC 2 EXISTS k 2 STRLEN k\r\nAPPEND k !\r\n", "*2\r\n:1\r\n:5\r\n", ":6\r\n", true },
 };
+
+/* No answer of this read is logged. */
+#define HIDDEN_PAIR "EVAL_RO \"return redis.call('GET', 'k')\" 1 {k}other\r\nDEL k\r\n"
 
 static struct several four(uint64_t seed, const char *groups)
 {
@@ -151,7 +164,7 @@ TEST(after_a_crash_the_read_gets_its_answer_or_an_error)
         struct machine *asked = i % 2 == 0 ? nodes.second : nodes.outsider;
         send_unheard(&nodes, asked, pair->requests, 60000);
         sim_node_pause(nodes.leader->node, 60 * SECOND);
-        CHECK(is_answered(answers(asked, 1500), pair->is_logged ? pair->read : lost, pair->write));
+        CHECK(is_answered(answers(asked, 1500), pair->survives ? pair->read : lost, pair->write));
         several_free(&nodes);
     }
 }
@@ -233,7 +246,7 @@ TEST(a_read_that_has_left_before_its_write_gets_the_answer_of_its_shadow)
         send_unheard(&nodes, nodes.outsider, "", 60000);
         send_apart(&nodes, nodes.outsider, pair->requests);
         sim_node_pause(nodes.leader->node, 60 * SECOND);
-        CHECK(is_answered(answers(nodes.outsider, 1500), pair->is_logged ? pair->read : lost,
+        CHECK(is_answered(answers(nodes.outsider, 1500), pair->survives ? pair->read : lost,
                           pair->write));
         several_free(&nodes);
     }
@@ -290,7 +303,7 @@ TEST(a_repetition_that_has_waited_at_its_leader_is_announced)
     forbid_relays(&nodes);
     CHECK(begins(ASK(nodes.outsider, "RPUSH", "q", "job"), ":1"));
     put_off_comparing(&nodes); /* A comparison would end the halt. */
-    send_unheard(&nodes, nodes.outsider, "MGET {k}none k\r\nDEL k\r\n", 30);
+    send_unheard(&nodes, nodes.outsider, HIDDEN_PAIR, 30);
     replica->halt_index = replica->applied;
     send_text(nodes.leader, "RPOP q\r\nGET a\r\n");
     wait_ms(&nodes, 5);
@@ -458,7 +471,7 @@ TEST(every_read_of_a_deep_pipeline_survives_a_crash)
     several_free(&nodes);
 }
 
-/* The leader foresees its length, or does not, or a script follows. */
+/* The node has no replica.  The leader foresees the length, or does not, or a script follows. */
 TEST(a_long_answer_is_not_kept_and_outlasts_only_a_handover)
 {
     static const char *const pipelines[] = {
@@ -469,20 +482,20 @@ TEST(a_long_answer_is_not_kept_and_outlasts_only_a_handover)
     for (uint32_t i = 0; i < ARRAY_COUNT(pipelines); i++) {
         struct several nodes = four(i, "1");
         bool crashes = i % 2 == 1;
-        send_text(nodes.second, pipelines[i / 2 * 2]);
-        int64_t size = number_of(answers(nodes.second, 50));
-        sim_net_clog(nodes.world, nodes.leader->node, nodes.second->node,
+        send_text(nodes.outsider, pipelines[i / 2 * 2]);
+        int64_t size = number_of(answers(nodes.outsider, 50));
+        sim_net_clog(nodes.world, nodes.leader->node, nodes.outsider->node,
                      (crashes ? 60000 : 80) * (uint64_t)MS);
-        send_text(nodes.second, pipelines[i / 2 * 2 + 1]);
+        send_text(nodes.outsider, pipelines[i / 2 * 2 + 1]);
         wait_ms(&nodes, 10);
         CHECK(begins(ASK(nodes.first, "EXISTS", "k"), ":0"));
         CHECK(sessions_memory(&nodes.first->minidb->shard.sessions[nodes.partition]) < 4096);
         if (crashes) {
             sim_node_pause(nodes.leader->node, 60 * SECOND);
-            CHECK(is_answered(answers(nodes.second, 1500), lost, ":1\r\n"));
+            CHECK(is_answered(answers(nodes.outsider, 1500), lost, ":1\r\n"));
         } else {
             hand_over(&nodes);
-            const char *said = answers(nodes.second, 450);
+            const char *said = answers(nodes.outsider, 450);
             CHECK(begins(said, "$") && strtoll(said + 1, NULL, 10) == size);
         }
         several_free(&nodes);
@@ -609,12 +622,98 @@ TEST(a_read_whose_write_is_given_up_first_stays_back)
     several_free(&nodes);
 }
 
+/* The leader is lost after it has run the requests, whose node then says this. */
+static bool crash_leaves(uint64_t seed, const char *before, const char *requests, const char *said)
+{
+    struct several nodes = four(seed, "1");
+    send_text(nodes.outsider, before);
+    (void)answers(nodes.outsider, 100);
+    send_unheard(&nodes, nodes.outsider, requests, 60000);
+    sim_node_pause(nodes.leader->node, 60 * SECOND);
+    bool is_so = begins(answers(nodes.outsider, 1500), said);
+    several_free(&nodes);
+    return is_so;
+}
+
 TEST(a_key_that_the_write_does_not_name_counts_too)
 {
-    struct several nodes = four(3, "1");
-    send_unheard(&nodes, nodes.outsider, "SELECT 1\r\nGET k\r\nSELECT 0\r\nMOVE k 1\r\n", 60000);
+    CHECK(crash_leaves(3, "", "SELECT 1\r\nGET k\r\nSELECT 0\r\nMOVE k 1\r\n",
+                       "$-1\r\n+OK\r\n:1\r\n"));
+    CHECK(crash_leaves(4, "", "GET k\r\nFLUSHDB\r\n", "$5\r\ntoken\r\n+OK\r\n"));
+}
+
+TEST(a_script_with_many_keys_lets_no_read_fail)
+{
+    struct buffer requests = { 0 };
+    buffer_printf(&requests,
+                  "GET k\r\nEVAL \"for _, key in ipairs(KEYS) do redis.call('INCR', key) "
+                  "end return 1\" %d",
+                  CHANGED_KEYS_MAX + 1);
+    for (uint32_t i = 0; i <= CHANGED_KEYS_MAX; i++) {
+        buffer_printf(&requests, " n%u", i);
+    }
+    buffer_append(&requests, "\r\n", sizeof("\r\n"));
+    CHECK(crash_leaves(1, "", requests.data, "$5\r\ntoken\r\n:1\r\n"));
+    buffer_free(&requests);
+}
+
+/* Its shadow would have read the hidden key after the first write. */
+TEST(a_shadow_with_hidden_keys_is_not_used)
+{
+    CHECK(crash_leaves(
+        1, "", "EVAL_RO \"return redis.call('GET', 'k')\" 1 a\r\nSET k new\r\nSET a 1\r\n", lost));
+}
+
+TEST(a_read_in_json_keeps_its_version)
+{
+    struct several nodes = four(1, "1");
+    static const char get[] = "{\"command\":\"GET k\"}\n";
+    CHECK(begins(ASK(nodes.second, "SET", "k", "token"), "+OK"));
+    sim_client_close(nodes.second->client);
+    nodes.second->client = sim_client_connect(nodes.world, nodes.second->node, PORT, NULL);
+    wait_ms(&nodes, 10);
+    send_text(nodes.second, get);
+    char *first = strdup(answers(nodes.second, 100));
+    CHECK(strstr(first, "\"token\"") != NULL && strstr(first, "\"version\":") != NULL);
+    sim_net_clog(nodes.world, nodes.leader->node, nodes.second->node, 60 * SECOND);
+    send_text(nodes.second, "{\"command\":\"GET k\"}\n{\"command\":\"DEL k\"}\n");
+    wait_ms(&nodes, 10);
+    CHECK(begins(ASK(nodes.first, "EXISTS", "k"), ":0"));
     sim_node_pause(nodes.leader->node, 60 * SECOND);
-    CHECK(is_answered(answers(nodes.outsider, 1500), lost, "+OK\r\n:1\r\n"));
+    CHECK(begins(answers(nodes.second, 1500), first));
+    free(first);
+    several_free(&nodes);
+}
+
+/* Another client changes b between the reads, and again before they are repeated. */
+TEST(reads_that_share_a_key_with_a_logged_one_keep_their_order)
+{
+    struct several nodes = four(1, "1");
+    send_unheard(&nodes, nodes.outsider, "GET b\r\nMGET b c\r\nMGET c k\r\n", 60000);
+    CHECK(begins(ASK(nodes.first, "INCR", "b"), ":1"));
+    send_text(nodes.outsider, "DEL k\r\n");
+    wait_ms(&nodes, 10);
+    CHECK(begins(ASK(nodes.first, "MSET", "b", "2", "c", "2"), "+OK"));
+    sim_node_pause(nodes.leader->node, 60 * SECOND);
+    CHECK(begins(answers(nodes.outsider, 1500),
+                 "$1\r\n1\r\n*2\r\n$1\r\n1\r\n$-1\r\n*2\r\n$-1\r\n$5\r\ntoken\r\n:1\r\n"));
+    several_free(&nodes);
+}
+
+/* The node has a replica, and so knows the size.  Only a write of the same key waits. */
+TEST(a_write_waits_for_a_long_read_of_its_key)
+{
+    struct several nodes = four(1, "1");
+    send_text(nodes.second, "SETRANGE k 69999 x\r\n");
+    int64_t size = number_of(answers(nodes.second, 50));
+    sim_net_clog(nodes.world, nodes.leader->node, nodes.second->node, 60 * SECOND);
+    send_text(nodes.second, "GET k\r\nSET other 1\r\nDEL k\r\n");
+    wait_ms(&nodes, 10);
+    CHECK(begins(ASK(nodes.first, "EXISTS", "k", "other"), ":2"));
+    sim_node_pause(nodes.leader->node, 60 * SECOND);
+    const char *said = lines(nodes.second, 4);
+    CHECK(begins(said, "$") && strtoll(said + 1, NULL, 10) == size &&
+          begins(strchr(said, '\n') + size, "x\r\n+OK\r\n:1\r\n"));
     several_free(&nodes);
 }
 

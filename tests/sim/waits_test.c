@@ -243,6 +243,14 @@ static bool is_exception(const struct step *step, const struct step *other, bool
            (!is_plain && may_block(other)) || (is_apart && needs_overlay(other));
 }
 
+/* At a follower such a read is not logged with a write, or only over an overlay of its own. */
+static bool delays_write(const struct step *read, const struct step *write)
+{
+    uint32_t effect = command_effect(read->command, read->argc, read->argv);
+    return (effect & COMMAND_WRITE) == 0 && (write->command->flags & COMMAND_WRITE) != 0 &&
+           ((effect & COMMAND_KEYSPACE) != 0 || read->command->parent != NULL);
+}
+
 /* Returns whether the pair has kept its count. */
 static bool pair_holds(const struct several *nodes, struct round *round, enum unit unit,
                        const struct step pair[2])
@@ -264,7 +272,9 @@ static bool pair_holds(const struct several *nodes, struct round *round, enum un
     bool is_forwarded = here != nodes->leader ||
                         ((pair[0].command->flags | pair[1].command->flags) & COMMAND_POPS) != 0;
     bool may_wait = is_exception(&pair[0], &pair[1], is_forwarded) ||
-                    is_exception(&pair[1], &pair[0], is_forwarded);
+                    is_exception(&pair[1], &pair[0], is_forwarded) ||
+                    (here != nodes->leader &&
+                     (delays_write(&pair[0], &pair[1]) || delays_write(&pair[1], &pair[0])));
     /* Replicas are asked again until they have applied the write before. */
     uint64_t of_round = asks_replicas(&pair[0]) || asks_replicas(&pair[1]) ? 4 : 3;
     bool holds = has_blocked || waits <= of_commit * (may_wait ? of_round * ROUNDS + 1 : 1);
@@ -345,6 +355,15 @@ TEST(any_two_rows_of_the_command_table_share_a_commit)
         several_free(&nodes);
     }
     CHECK_EQ(wrong, 0);
+}
+
+/* The read gets a shadow over an overlay, which has to see the write before it. */
+TEST(a_read_of_several_partitions_shares_the_commit_of_its_writes)
+{
+    struct several nodes = cluster_new(SYNCS);
+    struct slice pipeline = slice_from("SET a 1\r\nMGET a b\r\nSET b 1\r\nMGET a b\r\nSET a 2\r\n");
+    CHECK_EQ(waits_of(nodes.first, pipeline, 1), 1);
+    several_free(&nodes);
 }
 
 TEST_MAIN

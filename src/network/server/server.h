@@ -380,6 +380,10 @@ struct conn_order {
     uint64_t of_keys;     /* and up to its last read or write that is no PUBLISH */
     /* No request counts as independent while an answer below this ticket is missing. */
     uint64_t fenced;
+    /* This counts the tickets up to its last read that cannot be logged; 0: all are answered. */
+    uint64_t unlogged;
+    /* The keys of those reads each set a bit, by their hash. */
+    uint64_t unlogged_keys;
     uint64_t stopped_ms;  /* since when its next request waits; or 0 */
     uint32_t selecting;   /* open EXECs that change the connection */
     uint32_t lookups;     /* requests that wait for the code of a script */

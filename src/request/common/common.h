@@ -21,6 +21,12 @@ static inline bool has_one_key(const struct command *command)
            (command->flags & (COMMAND_MOVABLE_KEYS | COMMAND_KEYSPACE)) == 0;
 }
 
+/* Stands for a key in conn_order.unlogged_keys. */
+static inline uint64_t key_bit(uint64_t hash)
+{
+    return UINT64_C(1) << hash % 64;
+}
+
 /* The number by which leaders tell a connection from the others of its node (sources.h). */
 static inline uint16_t source_number(const struct conn *conn)
 {
@@ -49,6 +55,14 @@ static inline bool request_may_share(const struct request *request)
            command->id != COMMAND_ID_memory && command->id != COMMAND_ID_setv &&
            command->id != COMMAND_ID_getv && command->id != COMMAND_ID_watch &&
            command->id != COMMAND_ID_readout && request_is_resp(request);
+}
+
+/* Every replica can run the read by itself (partition/logged_reads.h). */
+static inline bool request_may_stand_in_log(const struct request *read)
+{
+    return command_is_plain_read(read->command) && read->scope < GROUP_WIDE &&
+           read->wire_bytes <= LOGGED_READ_BYTES_MAX &&
+           (command_effect(read->command, read->argc, read->argv) & COMMAND_OTHER_KEYS) == 0;
 }
 
 /* Yields the request itself, or each call of its transaction; *at is 0 to begin. */
@@ -156,6 +170,9 @@ void request_open(const struct dispatch *dispatch, struct request *request, bool
 enum consistency request_level(const struct dispatch *dispatch, const struct request *request);
 /* The number under which a client's requests are remembered: never that of a node. */
 uint64_t session_of_client(struct slice client);
+/* The read has just been deferred, and its answer cannot be logged.  If that is lost, the read has
+ * to run again.  So its connection's writes of the same keys wait for it (front/order.h). */
+void request_note_unlogged(const struct request *read);
 /* Runs a read against what is applied here, and replies. */
 void read_now(struct dispatch *dispatch, struct request *request);
 /* A copy of a read for the layers below, which run it later. */

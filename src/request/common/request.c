@@ -5,6 +5,7 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "config/config.h"
 #include "io/io.h"
 #include "partition/settled.h"
@@ -188,12 +189,22 @@ void request_open(const struct dispatch *dispatch, struct request *request, bool
     }
     request->is_partial = request->is_again = request->may_not_fit = request->is_overtaken = false;
     request->independent_by = 0;
-    request->is_logged_read = request->is_shadow = false;
+    request->is_logged_read = request->is_shadow = request->lists_keys = false;
     request->is_pop = request->is_resp = request->is_step = request->frees_locks = false;
     request->source = 0;
 }
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
+
+void request_note_unlogged(const struct request *read)
+{
+    struct conn_order *order = &conn_info(read->conn)->order;
+    bool has_key = has_one_key(read->command) && read->place.is_known &&
+                   read->command->id != COMMAND_ID_readout;
+    order->unlogged_keys = (conn_awaits(read->conn, order->unlogged) ? order->unlogged_keys : 0) |
+                           (has_key ? key_bit(read->place.hash) : UINT64_MAX);
+    order->unlogged = MUTANT(MUT_UNLOGGED_READ_PASSED) ? 0 : conn_tickets(read->conn);
+}
 
 void read_now(struct dispatch *dispatch, struct request *request)
 {

@@ -151,6 +151,23 @@ static uint32_t group_of(const struct dispatch *dispatch, const struct request *
     return has_one ? request->place.partition >> shift << shift : UINT32_MAX;
 }
 
+/* Whether an unanswered read that cannot be logged may have a key of the request. */
+COLD static bool meets_unlogged_read(const struct dispatch *dispatch, const struct request *request)
+{
+    struct conn_order *order = &conn_info(request->conn)->order;
+    const struct command *command = request->command;
+    if (!conn_awaits(request->conn, order->unlogged)) {
+        order->unlogged = 0;
+        return false;
+    }
+    if (command == NULL || (command->flags & COMMAND_WRITE) == 0) {
+        return false;
+    }
+    return !has_one_key(command) || command->id == COMMAND_ID_move || request->argc < 2 ||
+           (order->unlogged_keys &
+            key_bit(keyspace_hash(&dispatch->shard->keyspace, request->argv[1]))) != 0;
+}
+
 /* Whether the connection has a barrier under way, or a request of one of these kinds. */
 static bool has_under_way(const struct dispatch *dispatch, const struct request *request,
                           const struct conn_info *info, uint32_t kinds)
@@ -167,6 +184,9 @@ static bool has_under_way(const struct dispatch *dispatch, const struct request 
     if (UNLIKELY(info->transaction != NULL) && info->transaction->awaited > 0) {
         earlier |= AFTER_WATCH;
     }
+    if (UNLIKELY(info->order.unlogged != 0) && meets_unlogged_read(dispatch, request)) {
+        earlier |= AFTER_UNLOGGED;
+    }
     return (earlier & kinds) != 0 || info->order.selecting > 0 ||
            conn_awaits(request->conn, info->order.subscribing) ||
            (info->seen != NULL && quorum_holds(request->conn, group_of(dispatch, request),
@@ -182,7 +202,8 @@ static bool surely_follows(const struct dispatch *dispatch, const struct request
 {
     const struct command *command = request->command;
     return (info->order.publishing | info->order.selecting | info->order.subscribing |
-            info->order.lookups | info->order.queries | info->order.fenced) == 0 &&
+            info->order.lookups | info->order.queries | info->order.fenced |
+            info->order.unlogged) == 0 &&
            info->spanning.last == NULL && info->transaction == NULL && info->seen == NULL &&
            command != NULL && !pubsub_is_for(command) && !block_is_for(command) &&
            !must_be_alone(dispatch, request);

@@ -26,6 +26,7 @@ enum order_earlier {
     AFTER_ORDERED = 1 << 3,     /* a request that ordered-pipelines has given to the coordinator */
     AFTER_QUORUM_READ = 1 << 4, /* a read at QUORUM or ALL, of a group that the next one uses */
     AFTER_WATCH = 1 << 5,       /* a WATCH whose versions have not come yet */
+    AFTER_UNLOGGED = 1 << 6, /* a read that cannot be logged, and may have a key of the next one */
 };
 
 enum order_class {

@@ -59,7 +59,7 @@ struct request kept_as_given(struct forward *forward, const struct kept *kept)
     struct request request = forward_kept_request(forward, kept);
     request.conn = asker_conn(&request.asker);
     request.is_write = !request_only_reads(&request);
-    request.is_logged_read = false;
+    request.is_logged_read = request.lists_keys = false;
     if (!request.is_write && !MUTANT(MUT_SPLIT_LOSES_READS)) {
         request.level = CONSISTENCY_STRONG; /* its leader answers it */
     }
@@ -77,7 +77,7 @@ bool kept_has_strayed(struct forward *forward, struct kept *kept, struct slice r
         return false;
     }
     struct request request = kept_as_given(forward, kept);
-    if (!span_is_possible(forward->dispatch, &request)) {
+    if (kept->request.is_shadow || !span_is_possible(forward->dispatch, &request)) {
         return false;
     }
     if (independent_has_script(&request) &&

@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "io/log.h"
+#include "partition/logged_reads.h"
 #include "request/exec/forward/forward_internal.h"
 #include "request/route/route.h"
 #include "services/sizes.h"
@@ -42,8 +43,12 @@ static bool writes(const struct command *command, const struct forward_wire_call
 }
 
 static bool is_logged_read(const struct forward_wire_request *request,
-                           const struct command *command)
+                           const struct command *command, const struct forward_wire_call *call)
 {
+    if (UNLIKELY(request->is_shadow)) {
+        return !request->is_step && request->group != GROUP_META &&
+               logged_read_is_possible(command, call->argc, call->argv);
+    }
     return request->is_write && UNLIKELY(command_is_plain_read(command)) &&
            request->origin.node != 0 && request->group < GROUP_WIDE && !request->is_step;
 }
@@ -65,7 +70,7 @@ static const char *call_trouble(const struct forward_wire_request *request,
         (UNLIKELY(call->bytes > VALUE_BYTES_MAX) &&
          sizes_trouble(command, call->argc, call->argv, VERSION_NEWEST) != NULL) ||
         (!is_for_cluster && request->is_write != writes(command, call) &&
-         !is_logged_read(request, command))) {
+         !is_logged_read(request, command, call))) {
         return "-ERR the partition's leader runs another version of this command; finish the "
                "upgrade\r\n";
     }
@@ -83,7 +88,7 @@ static bool request_run(struct forward *forward, uint64_t link,
         forward_answer(forward, link, request->id, slice_from(trouble), 0, 0);
         return true;
     }
-    bool is_logged = is_logged_read(request, command);
+    bool is_logged = is_logged_read(request, command, call);
     struct request remote = {
         .has_asker = true,
         .asker = asker_remote(link, request->id, request->group),
@@ -97,6 +102,7 @@ static bool request_run(struct forward *forward, uint64_t link,
         .is_write = request->is_write,
         .is_logged_read = is_logged,
         .is_shadow = is_logged && request->is_shadow,
+        .lists_keys = request->lists_keys && !request->is_write,
         .follows_writes = request->follows_writes,
         .is_resp = request->is_resp,
         .precedes_overlay = request->precedes_overlay,

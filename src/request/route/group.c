@@ -44,6 +44,10 @@ route_among_nodes(struct dispatch *dispatch, struct replica *replica, struct req
         (void)forward_request(dispatch, request);
         return;
     }
+    if (!request->is_write && !replica_is_leader(replica) && request->conn != NULL &&
+        UNLIKELY(!forward_may_log(dispatch->forward, request))) {
+        request_note_unlogged(request);
+    }
     for (enum executor executor = 0; executor <= EXECUTOR_FORWARD; executor++) {
         executor = plan_executor(dispatch, replica, request, executor);
         if (LIKELY(execute(dispatch, replica, request, executor) != OUTCOME_REPLAN)) {

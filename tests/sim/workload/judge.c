@@ -292,34 +292,54 @@ static bool has_sudden_failure(const struct round *round)
     return !round_is_healthy(round) && round->event != EVENT_STOP && round->event != EVENT_DRAIN;
 }
 
-/* The model, as the round began, answers this read with ERR. */
-static bool is_mistaken(const struct round *round, const struct query *read)
+static size_t text_bytes(const struct value *value)
 {
-    (void)model_run(round->life->model, round, read, /* late= */ 0);
-    return value_is_error(model_reply(round->life->model), "ERR");
+    size_t bytes = value->text.size;
+    for (uint32_t i = 0; i < value->count; i++) {
+        bytes += text_bytes(&value->items[i]);
+    }
+    return bytes;
 }
 
-/* A later write of the connection may have overwritten what a lost answer said, and the read is of
- * a kind that is not logged with that write (docs/internals/PIPELINES.md).  A read of one key is
- * logged if the write names that key, but an ERR is not kept. */
+/* The model, as the round began, answers this read with ERR, or with half of what may be kept. */
+static bool is_mistaken_or_long(const struct round *round, const struct query *read)
+{
+    (void)model_run(round->life->model, round, read, /* late= */ 0);
+    const struct value *reply = model_reply(round->life->model);
+    return value_is_error(reply, "ERR") || text_bytes(reply) > LOGGED_ANSWER_BYTES_MAX / 2;
+}
+
+/* Whether the request is a script or a SORT that uses keys which it does not declare. */
+static bool has_hidden_keys(const struct query *query)
+{
+    for (const struct step *step = query->steps; step < query->steps + query->count; step++) {
+        uint32_t effect = command_effect(step->command, step->argc, step->argv);
+        bool is_unnamed = (effect & (COMMAND_KEYSPACE | COMMAND_OTHER_KEYS)) != 0 ||
+                          step_is_among(step, " move copy sort sort_ro ");
+        if (query_is_script(query) ? is_unnamed || (step->names & ~query->declared) != 0
+                                   : step_is_among(step, " sort sort_ro ")) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A later write of the connection may have overwritten what a lost answer said, and that answer is
+ * of a kind that is not logged (docs/internals/PIPELINES.md): it is long, it is an ERR, or one
+ * of the two requests has hidden keys. */
 static bool is_overwritten(const struct round *round, const struct query *read)
 {
-    const struct step *step = &read->steps[0];
-    bool is_logged = is_plain_command(read) && step->command->last_key == 1 &&
-                     (step->command->flags & (COMMAND_WRITE | COMMAND_MOVABLE_KEYS)) == 0 &&
-                     step->command->parent == NULL && !has_level(read) && !step_is(step, "getv") &&
-                     round->life->plan.padding_bytes < LOGGED_READ_BYTES_MAX / 8;
     if (!has_sudden_failure(round) ||
         !value_is_error(&read->error, "UNKNOWN the answer to the read was lost")) {
         return false;
     }
-    is_logged = is_logged && !is_mistaken(round, read);
+    bool is_logged = !has_hidden_keys(read) && !is_mistaken_or_long(round, read);
     for (const struct query *later = read + 1;
          later < round->queries + round->count && later->client == read->client; later++) {
-        if (is_plain_command(later)
-                ? query_writes(later) && !is_logged &&
-                      (!is_plain_command(read) || (step->names & later->steps[0].names) != 0)
-                : query_writes(later) || query_is_script(later)) {
+        if (query_writes(later) &&
+            (!is_logged || (query_is_script(later) && has_hidden_keys(later))) &&
+            (!is_plain_command(read) || !is_plain_command(later) ||
+             (read->steps[0].names & later->steps[0].names) != 0)) {
             round->life->totals->reads_overwritten++;
             return true;
         }

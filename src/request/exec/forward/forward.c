@@ -107,6 +107,9 @@ static void requests_drop(struct forward *forward, struct list *requests)
     while (!list_is_empty(requests)) {
         struct kept *kept = OWNER_OF(requests->next, struct kept, in_age);
         list_remove(&kept->in_age);
+        if (read_is_in_table(&kept->links)) {
+            read_table_remove(&forward->pairs.table, kept);
+        }
         answer_drop(&kept->request.asker);
         forward_kept_free(forward, kept);
     }
@@ -131,6 +134,7 @@ void forward_free(struct forward *forward)
     dictionary_clear(&forward->dictionary);
     write_index_deinit(&forward->settled);
     mem_free(forward->pairs.args.argv);
+    mem_free(forward->pairs.table.args.argv);
     mem_free(forward->releases);
     mem_free(forward->routes);
     mem_free(forward->links);
@@ -223,8 +227,10 @@ static struct kept *kept_new(struct forward *forward, const struct request *requ
         if (forward->on_numbered != NULL) {
             forward->on_numbered(forward->relay, &request->asker, &kept->request.origin);
         }
-    } else if (!request->is_write && request->place.is_known) {
-        kept->request.place.hash = request->place.hash;
+    } else if (!request->is_write) {
+        kept->has_key_hash =
+            request->place.is_known && (has_one_key(request->command) || request->argc == 2);
+        kept->request.place.hash = kept->has_key_hash ? request->place.hash : 0;
         forward->pairs.unentered =
             forward->pairs.unentered != 0 ? forward->pairs.unentered : kept->arrival;
     }
@@ -268,7 +274,7 @@ void forward_enqueue(struct forward *forward, struct kept *kept)
 void forward_send(struct forward *forward, const struct request *request, uint64_t now_ms)
 {
     forward->now_ms = now_ms;
-    if ((forward->pairs.unentered | forward->pairs.count) != 0 && request->is_write &&
+    if ((forward->pairs.unentered | forward->pairs.table.count) != 0 && request->is_write &&
         request->follows_writes) {
         pairs_find(forward, request);
     }
@@ -331,8 +337,8 @@ void forward_unlink(struct forward *forward, struct kept *kept)
         group->cursor = kept->in_group.next;
     }
     group->reads -= request_only_reads(&kept->request);
-    if (kept->bucket_link != NULL) {
-        pairs_remove(&forward->pairs, kept);
+    if (read_is_in_table(&kept->links)) {
+        read_table_remove(&forward->pairs.table, kept);
     }
     list_remove(&kept->in_group);
     kept_leave_ages(forward, kept);
@@ -685,6 +691,7 @@ static size_t kept_write(struct forward *forward, struct kept *kept, char *to)
         .term = group->term,
         .is_write = kept->request.is_write,
         .is_shadow = kept->request.is_shadow,
+        .lists_keys = kept->request.lists_keys,
         .follows_writes = kept->request.follows_writes,
         .is_resp = kept->request.is_resp,
         .precedes_overlay = kept->request.precedes_overlay,

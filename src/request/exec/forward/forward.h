@@ -93,6 +93,8 @@ void forward_pass_on(struct dispatch *dispatch, struct request *request);
  * caller has to run *request now, and then to call the second function. */
 bool forward_own_begin(struct forward *forward, struct request *request);
 void forward_own_end(struct forward *forward, const struct request *request, enum outcome outcome);
+/* Whether the read, or a copy of it, can be logged before a write of its keys (forward_pairs.c). */
+bool forward_may_log(const struct forward *forward, const struct request *read);
 /* Has the leader log an empty write, whose floor is just below its number (forward_release.c).
  * False: there is no way to the leader. */
 bool forward_release(struct forward *forward, uint32_t partition,

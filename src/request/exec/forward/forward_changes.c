@@ -18,7 +18,7 @@
 #include "base/order.h"
 #include "db/changed_keys.h"
 #include "partition/locks.h"
-#include "request/common/dispatch.h"
+#include "request/common/common.h"
 #include "sharding/group_number.h"
 
 #include <stdlib.h>
@@ -63,6 +63,32 @@ static bool has_unnamed_keys(const struct request *request)
            access_has_unnamed_keys(&access);
 }
 
+bool write_may_change_any_key(const struct request *write)
+{
+    if (LIKELY(has_one_key(write->command))) {
+        return write->command->id == COMMAND_ID_move;
+    }
+    bool has_script = false;
+    struct call call;
+    for (uint32_t at = 0; request_call_next(write, &at, &call);) {
+        if (call.command == NULL) {
+            continue;
+        }
+        bool is_script = (call.command->flags & COMMAND_SCRIPT) != 0;
+        struct request one = { .command = call.command, .argc = call.argc, .argv = call.argv };
+        if (!is_script && (call.command->flags & COMMAND_WRITE) != 0 && has_unnamed_keys(&one)) {
+            return true;
+        }
+        has_script |= is_script;
+    }
+    uint32_t keys = 0;
+    for (struct key_walk walk = { 0 };
+         has_script && command_key_next(write->command, write->argc, write->argv, &walk);) {
+        keys++;
+    }
+    return has_script && (write->origin.node != 0 || keys > CHANGED_KEYS_MAX);
+}
+
 /* ── entering writes ─────────────────────────────────────────────────────────────────────────── */
 
 static void change_add(struct buffer *changes, const struct kept *write, enum concern kind,
@@ -102,7 +128,7 @@ void write_index_add(const struct forward *forward, struct write_index *index,
     }
     struct request write = forward_kept_request_in(kept, &index->args);
     reach_add(&index->changes, kept, CONCERN_SOME_KEY);
-    if (has_unnamed_keys(&write)) {
+    if (!write.is_logged_read && has_unnamed_keys(&write)) {
         unnamed_keys_add(&index->changes, kept);
     }
     for (struct key_walk walk = { 0 };
@@ -236,6 +262,13 @@ static void later_lower_in_group(const struct forward *forward, const struct wri
     }
 }
 
+static void later_lower_by_key(const struct write_index *index, const struct kept *read,
+                               uint64_t key_hash, struct later_writes *later)
+{
+    later_lower(index, read, CONCERN_KEY, key_hash, later);
+    later_lower(index, read, CONCERN_SHADOW, key_hash, later);
+}
+
 struct later_writes write_index_after(const struct forward *forward, struct write_index *index,
                                       const struct kept *kept)
 {
@@ -246,7 +279,8 @@ struct later_writes write_index_after(const struct forward *forward, struct writ
         return later;
     }
     struct request read = forward_kept_request_in(kept, &index->args);
-    if (has_unnamed_keys(&read)) {
+    const struct changed_keys *hidden = kept->changed;
+    if ((hidden == NULL || hidden->size == 0) && has_unnamed_keys(&read)) {
         later_lower_in_group(forward, index, kept, CONCERN_SOME_KEY, &later);
         return read.independent_by != 0 ? later : of_all_keys;
     }
@@ -254,8 +288,12 @@ struct later_writes write_index_after(const struct forward *forward, struct writ
     for (struct key_walk walk = { 0 };
          command_key_next(read.command, read.argc, read.argv, &walk);) {
         uint64_t hash = keyspace_hash(&forward->dispatch->shard->keyspace, read.argv[walk.at]);
-        later_lower(index, kept, CONCERN_KEY, hash, &later);
-        later_lower(index, kept, CONCERN_SHADOW, hash, &later);
+        later_lower_by_key(index, kept, hash, &later);
+    }
+    for (size_t at = CHANGED_KEYS_HEAD_BYTES;
+         hidden != NULL && at < hidden->size && !MUTANT(MUT_HIDDEN_KEYS_UNREAD);
+         at += CHANGED_KEY_BYTES) {
+        later_lower_by_key(index, kept, load_u32(hidden->bytes + at), &later);
     }
     return later;
 }

@@ -4,6 +4,7 @@
  * A leader runs what one connection sends in order.  So a write has not passed the read if it was
  * carried out by a later sending than the read's.  The leader announces every answer that comes
  * from the sessions instead (FORWARD_ANSWER_REPEATED), and says which keys a script has changed.
+ * In the same way it says which keys a read-only script has used without declaring them.
  *
  *   the later writes of the read's keys             the read gets
  *   there are none, or all ran after it             its new answer
@@ -20,7 +21,10 @@
 
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/refusal.h"
+#include "base/text.h"
 #include "db/changed_keys.h"
+#include "network/protocol/reply_check.h"
 #include "partition/logged_reads.h"
 #include "request/common/common.h"
 
@@ -57,20 +61,24 @@ void held_keep(struct forward *forward, struct kept *read, struct slice resp, ui
     held_wake(forward);
 }
 
-bool held_note_repeated(struct kept *write, struct slice list)
+bool held_note_repeated(struct kept *kept, struct slice list)
 {
     struct slice keys = changed_keys_take(&list);
-    if (write->changed == NULL && !MUTANT(MUT_REPEATED_COUNTS_AS_NEW)) {
-        write->changed = mem_alloc(sizeof(*write->changed));
-        write->changed->size = (uint32_t)keys.size;
-        slice_copy(write->changed->bytes, keys);
+    if (kept->changed == NULL && !MUTANT(MUT_REPEATED_COUNTS_AS_NEW)) {
+        kept->changed = mem_alloc(sizeof(*kept->changed));
+        kept->changed->size = (uint32_t)keys.size;
+        slice_copy(kept->changed->bytes, keys);
+    } else if (kept->changed != NULL && !kept->request.is_write) { /* each run has its own keys */
+        changed_keys_add_all(kept->changed);
     }
     return list.size == 0;
 }
 
 void held_note_answer(struct forward *forward, struct kept *write, uint64_t id, struct slice resp)
 {
-    if (forward_leaves_open(resp)) {
+    bool is_refusal =
+        resp.data[0] == '-' && error_is_refusal(slice_make(resp.data + 1, resp.size - 1));
+    if (forward_leaves_open(resp) || (is_refusal && write->request.is_shadow)) {
         return;
     }
     struct request request = forward_kept_request(forward, write);
@@ -116,6 +124,20 @@ static bool shadow_is_in_place(const struct kept *read, struct later_writes late
     return held->shadow_resp.size > 0 && (precedes_writes || MUTANT(MUT_SHADOW_AFTER_WRITE));
 }
 
+static void shadow_deliver(struct forward *forward, const struct kept *read)
+{
+    static const char head[] = "*2\r\n";
+    struct slice resp = buffer_slice(&read->held->shadow_resp);
+    uint64_t version = 0;
+    if (read_needs_version(&read->request) && reply_begins(resp, head)) {
+        struct slice both = slice_make(resp.data + strlen(head), resp.size - strlen(head));
+        resp = slice_make(both.data, reply_value_size(both));
+        const char *number = resp.data + resp.size + strlen(":");
+        (void)text_to_u64(slice_make(number, both.size - resp.size - strlen(":\r\n")), &version);
+    }
+    answer_replay(forward->answers, &read->request.asker, read->request.command, resp, version);
+}
+
 static void held_end(struct forward *forward, struct kept *read, struct later_writes later)
 {
     struct held *held = read->held;
@@ -127,7 +149,7 @@ static void held_end(struct forward *forward, struct kept *read, struct later_wr
                            held->version, held->gaps);
         held->gaps = NULL;
     } else if (shadow_is_in_place(read, later)) {
-        answer_replay(forward->answers, asker, command, buffer_slice(&held->shadow_resp), 0);
+        shadow_deliver(forward, read);
     } else {
         answer_error(forward->answers, asker, command, READ_LOST_ITS_PLACE);
     }

@@ -10,12 +10,13 @@
 #include "command/command.h"
 #include "network/peer/loans.h"
 #include "request/exec/forward/forward.h"
+#include "request/exec/forward/read_table.h"
+#include "services/table.h"
 #include "wire/dictionary.h"
 
 enum {
     FORWARD_FRAME_BYTES = 256 << 10, /* a frame is closed when it has so much */
     POP_BUCKETS = 1024,
-    READ_BUCKETS = 4096,
     SLOT_BITS = 20, /* of an id; the rest counts sendings */
 };
 
@@ -36,22 +37,23 @@ struct kept {
     bool is_poison;   /* it is not sent again */
     bool was_sent;    /* ever */
     bool is_asked;    /* its latest sending may still be answered */
-    bool is_paired;   /* a read whose key a later write names (forward_pairs.c) */
-    bool is_exposed;  /* a read (forward_reads.c) */
-    bool is_unplaced; /* an exposed read of groups that have split: it is parked, and whole */
-    bool may_expose;  /* a write that came behind an exposed read, or a shadow */
-    bool is_judged;   /* an exposed read that is sent again (forward_held.c) */
+    bool has_key_hash;   /* a read of one key, whose hash is in request.place */
+    bool is_paired;      /* a read whose key a later write names (forward_pairs.c) */
+    bool is_exposed;     /* a read (forward_reads.c) */
+    bool is_unplaced;    /* an exposed read of groups that have split: it is parked, and whole */
+    bool may_expose;     /* a write that came behind an exposed read, or a shadow */
+    bool is_judged;      /* an exposed read that is sent again (forward_held.c) */
     uint64_t connection; /* tells its client's from others, also of another node; 0: it has none */
     uint64_t arrival;    /* as `order`, but it stays when the groups change */
     /* While it has doubts, no sending before this one has carried it out (sending_of). */
     uint64_t not_before;
-    /* A read in `struct pairs` has the next older one of its bucket, and the pointer to itself. */
-    struct kept *in_bucket, **bucket_link;
+    struct read_links links;
     /* A read and its shadow point to each other until one of them is freed. */
     struct kept *partner;
     /* A read owns the answers that await its verdict; NULL: it has none. */
     struct held *held;
-    /* A write owns this once its leader has called it a repetition. */
+    /* A write owns this once its leader has called it a repetition.  A read that `lists_keys` has
+     * those here that it has used without declaring them. */
     struct changed_keys *changed;
     struct buffer partial;       /* of an answer that comes in parts */
     struct long_call *long_call; /* owned; NULL: `call` is more than an outline */
@@ -122,9 +124,7 @@ struct pairs {
     /* This is the first one of this turn that `is_paired`; 0: none is. */
     uint64_t first;
     struct command_args args; /* owned: scratch of decoding */
-    /* The table goes by connection and request.place.hash.  A bucket has its newest read first. */
-    uint64_t count;
-    struct kept *buckets[READ_BUCKETS];
+    struct read_table table;
 };
 
 /* What some writes may have changed (forward_changes.c).  A zeroed one is empty. */
@@ -336,6 +336,8 @@ struct later_writes {
     } real;
 };
 
+/* True unless the write names the keys that it may change, or its answer is going to list them. */
+bool write_may_change_any_key(const struct request *write);
 /* Enters a write, if it may have been carried out. */
 void write_index_add(const struct forward *forward, struct write_index *index,
                      const struct kept *kept);
@@ -369,11 +371,18 @@ bool reads_let_group_send(struct forward *forward, struct kept_group *group);
 
 /* ── forward_held.c ──────────────────────────────────────────────────────────────────────────── */
 
+/* A reply in JSON has the version of the key, which the sessions do not keep.  So the shadow of
+ * such a read is a GETV. */
+static inline bool read_needs_version(const struct request *read)
+{
+    return read->command->id == COMMAND_ID_get && !read->is_resp;
+}
+
 /* A read that `is_judged` is answered.  This takes the place of settling it, and takes the gaps. */
 void held_keep(struct forward *forward, struct kept *read, struct slice resp, uint64_t version,
                struct gap *gaps);
 /* FORWARD_ANSWER_REPEATED has come.  False: it is malformed. */
-MUST_USE bool held_note_repeated(struct kept *write, struct slice list);
+MUST_USE bool held_note_repeated(struct kept *kept, struct slice list);
 /* A write that `may_expose` is about to be settled by the answer to the sending with this id. */
 void held_note_answer(struct forward *forward, struct kept *write, uint64_t id, struct slice resp);
 /* Has held_judge called in this turn, which answers the reads that wait for no write any more. */
@@ -382,17 +391,6 @@ void held_judge(struct forward *forward);
 void held_free(struct forward *forward, struct held *held);
 
 /* ── forward_pairs.c ─────────────────────────────────────────────────────────────────────────── */
-
-/* Takes a read out of the table. */
-static inline void pairs_remove(struct pairs *pairs, struct kept *read)
-{
-    *read->bucket_link = read->in_bucket;
-    if (read->in_bucket != NULL) {
-        read->in_bucket->bucket_link = read->bucket_link;
-    }
-    read->bucket_link = NULL;
-    pairs->count--;
-}
 
 /* Before a write is kept that reads may have come before. */
 void pairs_find(struct forward *forward, const struct request *write);

@@ -91,6 +91,7 @@ struct kept *forward_kept_new(struct forward *forward, const struct request *req
                      .is_write = request->is_write,
                      .is_logged_read = request->is_logged_read,
                      .is_shadow = request->is_shadow,
+                     .lists_keys = request->lists_keys,
                      .follows_writes = request->follows_writes,
                      .is_pop = request->is_pop && !is_long,
                      .is_resp = request->is_resp,

@@ -10,6 +10,13 @@
  * *shadow*, is logged just before the write.  The shadow's answer is used only if the read's own is
  * lost (forward_held.c).  Letting the write wait for the read would cost a round trip instead.
  *
+ * A read that cannot stand in the log by itself, such as a script or an MGET of several partitions,
+ * always gets a shadow.  Its leader runs that over an overlay, and logs only the answer.  A read
+ * that can have neither holds its connection's writes back (forward_may_log, front/order.h).
+ *
+ * The reads of a key must stay in their order.  So when a read of several keys is logged, all other
+ * unanswered reads of its connection are logged with it.
+ *
  * Reads are looked at only when a write follows other requests of its connection.  They are put
  * into a table then, and numbers are set aside for those of this turn: a leader that meets a node's
  * numbers out of order lets its log drain.  Those whose key a write names leave the table, and are
@@ -20,34 +27,25 @@
 #include "base/mutant.h"
 #include "base/order.h"
 #include "partition/locks.h"
+#include "partition/logged_reads.h"
 #include "replication/consensus.h"
 #include "request/common/common.h"
 
 /* ── finding them ────────────────────────────────────────────────────────────────────────────── */
 
-static struct kept **bucket_of(struct pairs *pairs, uint64_t connection, uint64_t key_hash)
-{
-    return &pairs->buckets[(key_hash + connection / 16) % READ_BUCKETS];
-}
-
 /* A leader's own clients do not outlive it. */
 static void read_enter(struct forward *forward, struct kept *read, bool gets_number)
 {
-    if (read->request.asker.kind != ASKER_CLIENT || read->group->route == forward->routes[0]) {
+    enum asker_kind kind = read->request.asker.kind;
+    if ((kind != ASKER_CLIENT && kind != ASKER_PART) || read->connection == 0 ||
+        read->long_call != NULL || read->group->route == forward->routes[0]) {
         return;
     }
-    if (gets_number) {
+    if (gets_number && kind == ASKER_CLIENT && read->request.scope < GROUP_WIDE) {
         forward->seq += SESSION_SEQ_STRIDE;
         read->request.origin.seq = forward->seq;
     }
-    struct kept **bucket = bucket_of(&forward->pairs, read->connection, read->request.place.hash);
-    read->in_bucket = *bucket;
-    read->bucket_link = bucket;
-    if (*bucket != NULL) {
-        (*bucket)->bucket_link = &read->in_bucket;
-    }
-    *bucket = read;
-    forward->pairs.count++;
+    read_table_add(&forward->pairs.table, read);
 }
 
 /* Enters the reads that have come since the last call. */
@@ -81,96 +79,125 @@ static bool is_a_disk_full(const struct disks *disks)
     return is_full;
 }
 
-/* What is left of a full disk is for deletions.  *out is valid until the next call. */
-static bool may_be_logged(struct forward *forward, const struct kept *read, struct request *out)
+/* What is left of a full disk is for deletions. */
+static bool is_loggable(const struct forward *forward, const struct request *read)
 {
-    if (read->group == &forward->parked || read->group->route == forward->routes[0] ||
-        read->request.scope >= GROUP_WIDE || read->call_size > LOGGED_READ_BYTES_MAX ||
-        !command_is_plain_read(read->request.command) || !request_may_share(&read->request) ||
-        is_a_disk_full(&forward->consensus->disks)) {
-        return false;
-    }
-    *out = forward_kept_request_in(read, &forward->pairs.args);
-    return (command_effect(out->command, out->argc, out->argv) & COMMAND_OTHER_KEYS) == 0;
+    return logged_read_is_possible(read->command, read->argc, read->argv) &&
+           !is_a_disk_full(&forward->consensus->disks);
 }
 
-/* False: it cannot have one.  With several keys it would change places with reads of the others. */
+bool forward_may_log(const struct forward *forward, const struct request *read)
+{
+    return read->wire_bytes <= SHADOW_BYTES_MAX && is_loggable(forward, read);
+}
+
+/* *out is valid until the next call. */
+static bool may_have_shadow(struct forward *forward, const struct kept *read, struct request *out)
+{
+    *out = forward_kept_request_in(read, &forward->pairs.args);
+    return read->group != &forward->parked && read->group->route != forward->routes[0] &&
+           is_loggable(forward, out) && request_bundle_kind(out) == BUNDLE_NONE;
+}
+
+/* The read itself can stand in the log.  Its answer is kept without the version of its key. */
+static bool may_be_logged(struct forward *forward, const struct kept *kept)
+{
+    struct request read;
+    return kept->request.origin.seq != 0 && !kept->was_sent &&
+           kept->call_size <= LOGGED_READ_BYTES_MAX && may_have_shadow(forward, kept, &read) &&
+           request_may_stand_in_log(&read) && request_may_share(&read);
+}
+
+/* A write that is logged at once would make the overlay wait for its commit. */
+static void earlier_await_overlay(struct kept *shadow)
+{
+    struct list *at = shadow->in_group.previous;
+    for (uint32_t i = 0; i < PIPELINE_BATCH && at != &shadow->group->requests; i++) {
+        struct kept *earlier = OWNER_OF(at, struct kept, in_group);
+        if (earlier->connection != shadow->connection || earlier->was_sent ||
+            earlier->request.precedes_overlay) {
+            return;
+        }
+        earlier->request.precedes_overlay = true;
+        at = at->previous;
+    }
+}
+
+/* False: it cannot have one. */
 static bool shadow_add(struct forward *forward, struct kept *read, const struct request *write)
 {
     struct request shadow;
     if (!feature_is_on(forward->dispatch->shard->keyspace.cluster_version, FEATURE_JUDGED_READS) ||
         read->group != forward_group(forward, write->scope) ||
-        !may_be_logged(forward, read, &shadow) ||
-        !(has_one_key(shadow.command) || shadow.argc == 2) || MUTANT(MUT_NO_SHADOWS)) {
+        !may_have_shadow(forward, read, &shadow) || MUTANT(MUT_NO_SHADOWS)) {
         return false;
+    }
+    if (read_needs_version(&read->request)) {
+        shadow.command = command_resolve(2, (struct slice[]){ slice_from("getv"), shadow.argv[1] });
     }
     shadow.conn = write->conn;
     shadow.asker = (struct asker){ .kind = ASKER_NOBODY };
+    shadow.origin = (struct request_origin){ 0 };
     shadow.is_write = shadow.is_logged_read = shadow.is_shadow = shadow.follows_writes = true;
+    shadow.lists_keys = false;
     shadow.precedes_overlay = write->precedes_overlay;
     read->partner = forward_keep(forward, &shadow);
     read->partner->partner = read;
     read->partner->may_expose = true;
+    if (!request_may_stand_in_log(&shadow) && !MUTANT(MUT_SHADOW_AWAITS_COMMIT)) {
+        earlier_await_overlay(read->partner);
+    }
     return true;
 }
 
-/* The reads are of one key, and linked from the oldest on.  Those after one with a shadow get
- * shadows as well, so that the log has them in their order. */
+/* The reads are linked from the oldest on.  Those after one with a shadow get shadows as well, so
+ * that the log has them in their order. */
 static void reads_pair(struct forward *forward, struct kept *read, const struct request *write)
 {
     struct pairs *pairs = &forward->pairs;
-    for (bool has_shadows = false; read != NULL; read = read->in_bucket) {
-        bool has_number = read->arrival > pairs->after && read->request.origin.seq != 0;
-        if ((has_shadows || !has_number) && shadow_add(forward, read, write)) {
+    for (bool has_shadows = false; read != NULL; read = read->links.next_taken) {
+        bool is_in_time = read->arrival > pairs->after && may_be_logged(forward, read);
+        if ((has_shadows || !is_in_time) && shadow_add(forward, read, write)) {
             has_shadows = true;
-        } else if (has_number) {
+        } else if (is_in_time) {
             read->is_paired = true;
             pairs->first = pairs->first != 0 ? min_u64(pairs->first, read->arrival) : read->arrival;
         }
     }
 }
 
-/* Takes the connection's reads of the key out of the table, and returns the oldest. */
-static struct kept *reads_take(struct forward *forward, const struct request *write,
-                               const struct key_walk *walk)
-{
-    uint64_t hash = keyspace_hash(&forward->dispatch->shard->keyspace, write->argv[walk->at]);
-    uint64_t connection = (uintptr_t)write->conn;
-    struct kept *oldest = NULL;
-    for (struct kept **at = bucket_of(&forward->pairs, connection, hash); *at != NULL;) {
-        struct kept *read = *at;
-        if (read->request.place.hash != hash || read->connection != connection) {
-            at = &read->in_bucket;
-            continue;
-        }
-        if (oldest == NULL &&
-            key_use_at(write->command, write->argc, write->argv, walk) == KEY_READ) {
-            break;
-        }
-        ASSERT(read->bucket_link == at);
-        pairs_remove(&forward->pairs, read);
-        read->in_bucket = oldest;
-        oldest = read;
-    }
-    return oldest;
-}
-
 void pairs_find(struct forward *forward, const struct request *write)
 {
-    struct pairs *pairs = &forward->pairs;
+    const struct keyspace *keyspace = &forward->dispatch->shard->keyspace;
+    struct read_table *table = &forward->pairs.table;
+    uint64_t connection = (uintptr_t)write->conn;
     if (write->conn == NULL || write->is_step || forward->is_regrouping) {
         return;
     }
-    if (pairs->unentered != 0) {
+    if (forward->pairs.unentered != 0) {
         reads_enter(forward);
     }
-    if (has_one_key(write->command) && write->place.is_known &&
-        *bucket_of(pairs, (uintptr_t)write->conn, write->place.hash) == NULL) {
+    uint32_t group = forward_group(forward, write->scope)->number;
+    if (!read_table_prepare(table, keyspace, connection, group)) {
         return;
     }
+    bool takes_all = write_may_change_any_key(write);
     for (struct key_walk walk = { 0 };
-         pairs->count > 0 && command_key_next(write->command, write->argc, write->argv, &walk);) {
-        reads_pair(forward, reads_take(forward, write, &walk), write);
+         !takes_all && table->count > 0 &&
+         command_key_next(write->command, write->argc, write->argv, &walk);) {
+        uint64_t hash = keyspace_hash(keyspace, write->argv[walk.at]);
+        enum key_readers readers = read_table_readers(table, connection, hash);
+        if (readers == READERS_NONE ||
+            key_use_at(write->command, write->argc, write->argv, &walk) == KEY_READ) {
+            continue;
+        }
+        takes_all = readers == READERS_WIDE;
+        if (!takes_all) {
+            reads_pair(forward, read_table_take_key(table, connection, hash), write);
+        }
+    }
+    if (takes_all) {
+        reads_pair(forward, read_table_take_all(table, connection, group), write);
     }
 }
 
@@ -193,8 +220,7 @@ void pairs_number(struct forward *forward)
         struct kept *kept = OWNER_OF(at, struct kept, in_age);
         kept->writes_before += kept->group->newly_logged;
         kept->home_writes_before += logged;
-        struct request read;
-        if (kept->is_paired && !kept->was_sent && may_be_logged(forward, kept, &read)) {
+        if (kept->is_paired && may_be_logged(forward, kept)) {
             kept->request.is_write = kept->request.is_logged_read = true;
             kept_number(forward, kept, kept->request.origin.seq);
             kept->group->newly_logged++;

@@ -167,6 +167,15 @@ static bool may_be_judged(const struct forward *forward, const struct kept *read
            read->long_call == NULL;
 }
 
+/* It may use keys that it does not declare, so it would count as a read of all keys. */
+static bool may_list_keys(struct forward *forward, const struct kept *kept)
+{
+    struct request read = forward_kept_request_in(kept, &forward->pairs.args);
+    uint32_t effect = command_effect(read.command, read.argc, read.argv);
+    return (effect & (COMMAND_OTHER_KEYS | COMMAND_KEYSPACE)) == COMMAND_OTHER_KEYS &&
+           kept->request.asker.kind != ASKER_REMOTE && !MUTANT(MUT_SCRIPT_READS_ALL_KEYS);
+}
+
 bool reads_let_group_send(struct forward *forward, struct kept_group *group)
 {
     reads_refresh(forward);
@@ -183,6 +192,7 @@ bool reads_let_group_send(struct forward *forward, struct kept_group *group)
             kept->is_exposed = kept->is_asked = false;
         } else if (kept->is_exposed && may_be_judged(forward, kept)) {
             kept->is_judged = true;
+            kept->request.lists_keys |= may_list_keys(forward, kept);
             kept->is_asked = false;
             forward->frame_flags |= FORWARD_TAKES_REPEATED;
         } else if (kept->is_exposed) {

@@ -156,7 +156,7 @@ static ALWAYS_INLINE const char *write_refusal(const struct dispatch *dispatch,
             return standby_loading; /* a transaction that reads and publishes */
         }
     }
-    if (UNLIKELY(request->is_logged_read)) {
+    if (UNLIKELY(request->is_logged_read) && !leader_needs_overlay(dispatch->shard, request)) {
         return NULL;
     }
     if (UNLIKELY(consensus->disks.unfit_count > 0) &&

@@ -18,6 +18,9 @@ static ALWAYS_INLINE bool leader_needs_overlay(const struct shard *shard,
         UNLIKELY(request->may_not_fit)) {
         return true;
     }
+    if (UNLIKELY(request->is_shadow | request->lists_keys)) {
+        return request->lists_keys || !request_may_stand_in_log(request);
+    }
     if (LIKELY(request->command->spread == SPREAD_NONE && request->scope < GROUP_WIDE &&
                (request->command->flags & (COMMAND_MOVABLE_KEYS | COMMAND_OTHER_KEYS)) == 0)) {
         return false;

@@ -155,6 +155,7 @@ static bool request_make(struct dispatch *dispatch, struct queued *item,
         .is_write = request->is_write,
         .is_logged_read = request->is_logged_read,
         .is_shadow = request->is_shadow,
+        .lists_keys = request->lists_keys,
         .independent_by = independent_has_script(request) ? request->independent_by : 0,
         .may_wait_for_disk =
             item->cold_runs < COLD_RUNS_MAX && !MUTANT(MUT_SCRIPT_READS_ON_THE_SPOT),
