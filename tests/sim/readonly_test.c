@@ -90,4 +90,28 @@ TEST(a_script_finds_an_index)
     several_free(&nodes);
 }
 
+/* The index is described in the group of partition 0, and the key k lies in another one. */
+TEST(also_at_the_slot_port_of_several_groups)
+{
+    const char *asks = "local info = redis.pcall('FT.INFO', KEYS[1]) return info.err or info[2]";
+    struct several nodes =
+        several_with(6, 3, (const char *const[]){ "slot-port", "7101", "groups", "4", NULL });
+    struct machine *asked = nodes.leader;
+    char sha[41];
+    CHECK(replica_on(&nodes, asked)->first != 0);
+    (void)snprintf(sha, sizeof(sha), "%s", ASK(asked, "SCRIPT", "LOAD", asks) + strlen("$40\r\n"));
+    sim_client_close(asked->client);
+    asked->client = sim_client_connect(nodes.world, asked->node, SLOT_PORT, NULL);
+    wait_ms(&nodes, 500);
+    CHECK(begins(ASK(asked, "EVAL_RO", asks, "1", "k"), "$18\r\nUnknown index name"));
+    CHECK(begins(ASK(nodes.first, "FT.CREATE", "k", "SCHEMA", "t", "TAG"), "+OK"));
+    CHECK(begins(ASK(asked, "EVAL_RO", asks, "1", "k"), "$1\r\nk\r\n"));
+    CHECK(begins(ASK(asked, "EVALSHA_RO", sha, "1", "k"), "$1\r\nk\r\n"));
+    send_text(asked,
+              "SET k 1\r\nEVAL_RO \"redis.call('FT._LIST') return redis.call('GET', KEYS[1])\" "
+              "1 k\r\nSET k 2\r\n");
+    CHECK(begins(answers(asked, 500), "+OK\r\n$1\r\n1\r\n+OK\r\n"));
+    several_free(&nodes);
+}
+
 TEST_MAIN

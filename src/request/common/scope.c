@@ -46,6 +46,24 @@ uint32_t request_scope(const struct shard *shard, const struct request *request)
                : SCOPE_NONE;
 }
 
+/* A script that runs far from the catalog has its code in its first argument. */
+bool request_asks_for_index(const struct request *request)
+{
+    uint32_t flags = request->command->flags;
+    if ((flags & (COMMAND_SCRIPT | COMMAND_WRITE)) != COMMAND_SCRIPT || request->argc < 2 ||
+        MUTANT(MUT_SLOT_SCRIPT_FINDS_NO_INDEX)) {
+        return false;
+    }
+    struct slice rest = request->argv[1];
+    for (const char *at = NULL; (at = memchr(rest.data, 'F', rest.size)) != NULL;) {
+        rest = slice_make(at + 1, rest.size - (size_t)(at + 1 - rest.data));
+        if (slice_begins(rest, "T.")) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool request_is_parted_by_families(const struct shard *shard, const struct request *request)
 {
     if (shard->keyspace.families == NULL || MUTANT(MUT_SLOT_IS_ONE_GROUP)) {

@@ -141,14 +141,20 @@ static enum independence independence_now(const struct dispatch *dispatch,
     return independence == INDEPENDENCE_FULL && !has_a_way ? INDEPENDENCE_FENCE : independence;
 }
 
+/* Of a request by the slot port. */
+static bool stays_in_slot(const struct shard *shard, const struct request *request)
+{
+    return request->scope == SCOPE_NONE
+               ? !request_is_parted_by_families(shard, request)
+               : shard_is_one_group(shard) || !request_asks_for_index(request);
+}
+
 struct span_plan span_plan(const struct dispatch *dispatch, const struct request *request)
 {
     struct request copy;
     request = without_unowed(request, &copy);
     bool is_behind = span_holds(request->conn);
-    if (!span_is_on(dispatch) ||
-        (request->by_slots && (request->scope != SCOPE_NONE ||
-                               !request_is_parted_by_families(dispatch->shard, request))) ||
+    if (!span_is_on(dispatch) || (request->by_slots && stays_in_slot(dispatch->shard, request)) ||
         (goes_in_parts(request) && !is_behind)) {
         return (struct span_plan){ 0 };
     }
@@ -203,7 +209,7 @@ bool span_is_possible(const struct dispatch *dispatch, const struct request *req
     return span_is_on(dispatch) && request->asker.kind != ASKER_REMOTE &&
            request_bundle_kind(request) == BUNDLE_NONE &&
            request->command->id != COMMAND_ID_watch &&
-           (conn == NULL || !conn_by_slots(conn) ||
+           (conn == NULL || !conn_by_slots(conn) || request_asks_for_index(request) ||
             request_is_parted_by_families(dispatch->shard, request));
 }
 
