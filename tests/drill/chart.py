@@ -20,7 +20,8 @@ def kind_of(notice):
                                    and notice.kind in ("lost", "doubled")):
         return None
     # A library causes these when it sends a GET and DEL, or a MULTI and EXEC, a second time.
-    return "doubled" if notice.kind == "lost" and notice.load in ("take", "watch") else notice.kind
+    is_repeated = notice.kind == "lost" and notice.load in ("take", "reads", "watch")
+    return "doubled" if is_repeated else notice.kind
 
 
 def figures(reading, shared):

@@ -40,7 +40,8 @@ Line = collections.namedtuple("Line", "at kind load began value")
 Library = collections.namedtuple("Library", "command loads is_installed")
 
 QUEUE = ("producer", "worker")
-ALL = (*QUEUE, "cache", "limiter", "take", "transaction", "watch", "publisher", "subscriber")
+ALL = (*QUEUE, "cache", "limiter", "take", "reads", "transaction", "watch", "publisher",
+       "subscriber")
 
 
 def of_node(module, loads):

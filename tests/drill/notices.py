@@ -15,6 +15,7 @@ COUNTERS = ("limiter", "transaction")
 # These loads return false if this has happened.
 CHECKS = {"cache": ("wrong", "GET does not return the last SET"),
           "take": ("lost", "GET before DEL does not return the value"),
+          "reads": ("lost", "a read of several keys before DEL does not return their values"),
           "watch": ("lost", "EXEC ignores a change of a watched key")}
 SENDERS = {"worker": "producer", "subscriber": "publisher"}
 # A subscription at the new master may wait for a silent node, but no longer than this.

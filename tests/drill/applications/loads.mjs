@@ -61,8 +61,10 @@ async function repeat(load, step) {
     }
 }
 
-// The first five loads share one connection.
-async function application({ connect, subscribe, script, push, pop, exec }) {
+const READ_BOTH = "return redis.call('MGET', KEYS[1], KEYS[2])";
+
+// The first six loads share one connection.
+async function application({ connect, subscribe, call, script, push, pop, exec }) {
     const [shared, alone, rival, blocked] = await Promise.all([1, 2, 3, 4].map(connect));
     repeat("limiter", () => script(shared, limiter, `${name}:limit`));
     repeat("cache", async (began) => {
@@ -75,6 +77,14 @@ async function application({ connect, subscribe, script, push, pop, exec }) {
         const [key, value] = [`${name}:token`, `${began}`.padEnd(8000)];
         await shared.set(key, value);
         return (await Promise.all([shared.get(key), shared.del(key)]))[0] === value;
+    });
+    repeat("reads", async (began) => {
+        const keys = [`${name}:left`, `${name}:right`];
+        await Promise.all(keys.map((key) => shared.set(key, `${began}`)));
+        const reads = [["MGET", ...keys], ["EVAL_RO", READ_BOTH, "2", ...keys], ["DBSIZE"]];
+        const read = reads[began % reads.length];
+        const [got] = await Promise.all([call(shared, read), shared.del(keys)]);
+        return read.length === 1 || `${got}` === `${began},${began}`;
     });
     repeat("producer", async (began) => void (await push(shared, `queue:${name}`, `${began}`)));
     repeat("publisher", async (began) => void (await shared.publish(library, `${began} ${name}`)));
@@ -111,6 +121,7 @@ const libraries = {
         return application({
             connect,
             subscribe: (hear) => connect().on("message", (_, text) => hear(text)).subscribe(library),
+            call: (client, words) => client.call(...words),
             script: (client, source, key) => client.eval(source, 1, key),
             push: (client, key, job) => client.rpush(key, job),
             pop: async (client, key) => (await client.blpop(key, 0))[1],
@@ -133,6 +144,7 @@ const libraries = {
         return application({
             connect: () => (pool ? pool.acquire() : open()),
             subscribe: async (hear) => (pool || await open()).subscribe(library, hear),
+            call: (client, words) => pool ? client.sendCommand(false, words) : client.sendCommand(words),
             script: (client, source, key) => client.eval(source, { keys: [key] }),
             push: (client, key, job) => client.rPush(key, job),
             pop: async (client, key) => (await client.blPop(key, 0)).element,

@@ -105,6 +105,11 @@ def redis_py():
         client.set(key, value)
         return client.pipeline(False).get(key).delete(key).execute()[0] == value
 
+    def reads(began):
+        keys = [f"{NAME}:left", f"{NAME}:right"]
+        client.mset(dict.fromkeys(keys, began))
+        return client.pipeline(False).mget(keys).delete(*keys).execute()[0] == [b"%d" % began] * 2
+
     def begin(calls, key):
         """Watches the key, and returns whether the last WATCH of the pooled connection failed."""
         try:
@@ -146,7 +151,7 @@ def redis_py():
     repeat("limiter", lambda _: client.eval(GIVEN["limiter"], 1, f"{NAME}:limit"))
     repeat("producer", lambda began: client.rpush(f"queue:{NAME}", began))
     repeat("publisher", lambda began: client.publish(LIBRARY, f"{began} {NAME}"))
-    for step in cache, take, transaction, watch, subscriber, worker:
+    for step in cache, take, reads, transaction, watch, subscriber, worker:
         repeat(step.__name__, step)
     threading.Event().wait()
 
