@@ -494,6 +494,7 @@ enum {
     LOGGED_READ_BYTES_MAX = 4 << 10,    /* of a read that is logged; before 0.7 of its answer too */
     LOGGED_ANSWER_BYTES_MAX = 65 << 10, /* of its kept answer: 64 KiB and their framing */
     SHADOW_BYTES_MAX = 64 << 10,        /* of a read whose copy runs over an overlay */
+    SHADOW_SCRIPT_MS = 50,              /* for such a copy of a script */
     CHANGED_KEYS_MAX = 32,              /* that are remembered with the answer to a script */
     LOGGED_READ_VALUE_BYTES_MAX = 1 << 20, /* of which all replicas read a part of unknown size */
     /* A longer PUBLISH in a pipeline would cost the disks more than its wait costs its client. */

@@ -165,6 +165,7 @@ struct listing_guard {
     struct effects_guard guard;
     struct effects_guard *next; /* may be NULL */
     struct overlay_request *request;
+    struct hash_set declared;
 };
 
 static bool lists_hidden_key(struct effects_guard *base, uint32_t partition,
@@ -173,7 +174,7 @@ static bool lists_hidden_key(struct effects_guard *base, uint32_t partition,
     struct listing_guard *guard = OWNER_OF(base, struct listing_guard, guard);
     if (key == NULL) {
         changed_keys_add_all(&guard->request->changed);
-    } else if (!database_is_catalog(key->name) && !declares(&guard->request->sent, key->name)) {
+    } else if (!database_is_catalog(key->name) && !hash_set_has(&guard->declared, key->hash)) {
         changed_keys_add(&guard->request->changed, key->hash);
     }
     return guard->next != NULL && guard->next->is_locked(guard->next, partition, key, may_change);
@@ -186,6 +187,21 @@ static bool may_read_hidden_keys(const struct overlay_request *request)
            (command_effect(sent->command, sent->argc, sent->argv) & COMMAND_OTHER_KEYS) != 0;
 }
 
+/* Puts the guard in front of the overlay's present one. */
+static void listing_begin(struct shard *shard, struct listing_guard *listing)
+{
+    const struct call *sent = &listing->request->sent;
+    for (struct key_walk walk = { 0 };
+         command_key_next(sent->command, sent->argc, sent->argv, &walk);) {
+        hash_set_add(&listing->declared, keyspace_hash(&shard->keyspace, sent->argv[walk.at]));
+    }
+    hash_set_sort(&listing->declared);
+    changed_keys_begin(&listing->request->changed);
+    listing->guard.is_locked = lists_hidden_key;
+    listing->next = shard->effects.guard;
+    shard->effects.guard = &listing->guard;
+}
+
 static void run_guarded(struct shard *shard, struct overlay_request *request,
                         struct command_ctx *ctx)
 {
@@ -195,19 +211,21 @@ static void run_guarded(struct shard *shard, struct overlay_request *request,
     shard->effects.guard = shard->effects.is_independent ? &independent.guard
                            : locks_may_be(shard)         ? &guard.guard
                                                          : NULL;
-    struct listing_guard listing = { { lists_hidden_key }, shard->effects.guard, request };
+    struct listing_guard listing = { .request = request };
     if (may_read_hidden_keys(request)) {
-        changed_keys_begin(&request->changed);
-        shard->effects.guard = &listing.guard;
+        listing_begin(shard, &listing);
     }
+    shard->effects.is_shadow = request->is_shadow;
     shard->effects.preparsed = request->preparsed;
     struct buffer cold = { 0 };
     shard->effects.cold = request->may_wait_for_disk && shard->tier != NULL ? &cold : NULL;
     shard->effects.changed = changed_keys_for(shard, request);
     struct command_stats_delta counted = shard->delta;
     run_sealed(&shard->standby, ctx);
-    if (UNLIKELY(request->is_shadow)) {
-        shard->delta = counted;
+    if (UNLIKELY(request->is_shadow | request->lists_keys)) {
+        shard->delta = request->is_shadow ? counted : shard->delta;
+        shard->effects.is_shadow = false;
+        buffer_free(&listing.declared.hashes);
     }
     shard->effects.changed = NULL;
     shard->effects.cold = NULL;
@@ -270,7 +288,7 @@ static void judge_run(struct shard *shard, struct overlay_request *request, bool
 }
 
 /* The read of a shadow is judged by the keys that it declares (exec/forward/forward_held.c). */
-static void judge_shadow(const struct shard *shard, struct overlay_request *shadow)
+static void judge_shadow(struct shard *shard, struct overlay_request *shadow)
 {
     bool has_hidden_keys =
         may_read_hidden_keys(shadow) && shadow->changed.size != CHANGED_KEYS_HEAD_BYTES;
@@ -279,6 +297,7 @@ static void judge_shadow(const struct shard *shard, struct overlay_request *shad
             shadow->answer.data) {
         shadow->answer.size = 0;
         buffer_append_text(&shadow->answer, lost_answer);
+        shard->effects.versions.size = 0; /* those were places in the answer */
     }
 }
 

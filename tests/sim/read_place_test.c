@@ -9,6 +9,8 @@ enum { MS = 1000 * 1000 };
 
 static const char lost[] = "-UNKNOWN the answer to the read was lost";
 
+#define READ_DECLARED "return redis.call('GET', KEYS[2])"
+
 static const struct pair {
     const char *requests;
     const char *read, *write; /* their replies */
@@ -27,8 +29,7 @@ static const struct pair {
       true },
     { "MGET a b k k\r\nDEL k\r\n", "*4\r\n$-1\r\n$-1\r\n$5\r\ntoken\r\n$5\r\ntoken\r\n", ":1\r\n",
       true },
-    { "EVAL_RO \"return redis.call('GET', KEYS[2])\" 2 a k\r\nDEL k\r\n", "$5\r\ntoken\r\n",
-      ":1\r\n", true },
+    { "EVAL_RO \"" READ_DECLARED "\" 2 a k\r\nDEL k\r\n", "$5\r\ntoken\r\n", ":1\r\n", true },
     { "OBJECT ENCODING k\r\nDEL k\r\n", "$6\r\nembstr\r\n", ":1\r\n", true },
     { "GET k\r\nONCE app 1 EVAL \"return redis.call('INCRBY', KEYS[1], 0)\" 1 n\r\n",
       "$5\r\ntoken\r\n", ":0\r\n", true },
@@ -43,18 +44,30 @@ static const struct pair {
 
 /* No answer of this read is logged. */
 #define HIDDEN_PAIR "EVAL_RO \"return redis.call('GET', 'k')\" 1 {k}other\r\nDEL k\r\n"
+#define HIDDEN_PAIR_BY_SHA                                                                         \
+    "EVALSHA_RO 00ddb0c1a858ec65cc8603fe1776212f207c81b4 1 {k}other\r\nDEL k\r\n"
 
 static struct several four(uint64_t seed, const char *groups)
 {
     return several_with(seed, 4, (const char *const[]){ "groups", groups, NULL });
 }
 
-/* The leader carries the requests out, but what it says reaches their node only so much later. */
+/* That cluster version has no shadows. */
+static struct several four_of_0_6(uint64_t seed)
+{
+    return several_with(seed, 4,
+                        (const char *const[]){ "groups", "1", "initial-cluster-version", "0.6",
+                                               "auto-upgrade", "no", NULL });
+}
+
+/* The leader carries the requests out, but what it says reaches their node only so much later.
+ * A script that the node has not just run would hold up the requests after it. */
 static void send_unheard(struct several *nodes, struct machine *asked, const char *requests,
                          uint64_t ms)
 {
     CHECK(begins(ASK(asked, "SET", "k", "token"), "+OK"));
     CHECK(begins(ASK(asked, "EVAL_RO", "return redis.call('GET', 'k')", "1", "{k}other"), "$5"));
+    CHECK(begins(ASK(asked, "EVAL_RO", READ_DECLARED, "2", "a", "k"), "$5"));
     sim_net_clog(nodes->world, nodes->leader->node, asked->node, ms * MS);
     asked->answer.size = 0;
     send_text(asked, requests);
@@ -121,6 +134,32 @@ TEST(nor_does_a_split)
             }
             buffer_append_byte(&asked->answer, '\0');
             CHECK(is_answered(asked->answer.data, pair->read, pair->write));
+        }
+        CHECK_EQ(asked->minidb->shard.consensus->count, 4 + 1);
+        several_free(&nodes);
+    }
+}
+
+/* The client's node hears of the split from the next leader.  The script would now need its code
+ * attached, but must not run again. */
+TEST(a_read_awaits_its_former_leader_through_a_split)
+{
+    for (uint32_t seed = 0; seed < 3; seed++) {
+        struct several nodes = four(seed, "1");
+        struct machine *asked = nodes.second;
+        forbid_relays(&nodes);
+        send_unheard(&nodes, asked, "", 0);
+        send_text(nodes.outsider, "CONFIG SET CLUSTER groups 4\r\n");
+        for (uint32_t turn = 0; turn < 500 && asked->minidb->shard.consensus->count == 2; turn++) {
+            struct machine *former = nodes.leader;
+            send_unheard(&nodes, asked, HIDDEN_PAIR_BY_SHA, 140);
+            (void)consensus_transfer(former->minidb->shard.consensus, replica_on(&nodes, former),
+                                     nodes.first->minidb->shard.consensus->options.node);
+            CHECK(begins(lines(asked, 3), "$5\r\ntoken\r\n:1\r\n"));
+            if (replica_is_leader(replica_on(&nodes, nodes.first))) {
+                nodes.leader = nodes.first;
+                nodes.first = former;
+            }
         }
         CHECK_EQ(asked->minidb->shard.consensus->count, 4 + 1);
         several_free(&nodes);
@@ -281,10 +320,7 @@ TEST(a_script_counts_with_the_keys_that_it_has_changed)
 
 TEST(before_cluster_version_0_7_no_read_is_judged)
 {
-    struct several nodes =
-        several_with(1, 4,
-                     (const char *const[]){ "groups", "1", "initial-cluster-version", "0.6",
-                                            "auto-upgrade", "no", NULL });
+    struct several nodes = four_of_0_6(1);
     send_unheard(&nodes, nodes.outsider, "GET k\r\n", 60000);
     send_apart(&nodes, nodes.outsider, "DEL k\r\n");
     sim_node_pause(nodes.leader->node, 60 * SECOND);
@@ -608,14 +644,14 @@ TEST(a_pair_that_has_waited_at_its_leader_keeps_its_place)
  * pop is asked for again, and with it the read would be. */
 TEST(a_read_whose_write_is_given_up_first_stays_back)
 {
-    struct several nodes = four(2, "1");
+    struct several nodes = four_of_0_6(2);
     CHECK(begins(ASK(nodes.outsider, "SET", "k", "token"), "+OK"));
     CHECK(begins(ASK(nodes.outsider, "RPUSH", "{k}jobs", "job"), ":1"));
     forbid_relays(&nodes);
     sim_net_block(nodes.world, nodes.first->node, nodes.leader->node, true);
     sim_net_block(nodes.world, nodes.second->node, nodes.leader->node, true);
     nodes.leader->minidb->shard.consensus->options.request_timeout_ms = 50;
-    send_text(nodes.outsider, "RPOP {k}jobs\r\nMGET {k}none k\r\nDEL k\r\n");
+    send_text(nodes.outsider, "RPOP {k}jobs\r\nMGET a k\r\nDEL k\r\n");
     const char *said = answers(nodes.outsider, 3000);
     CHECK(begins(said, "$3\r\njob\r\n") && is_answered(said + 9, lost, "-UNKNOWN"));
     CHECK(begins(ASK(nodes.first, "EXISTS", "k"), ":0"));
@@ -657,11 +693,32 @@ TEST(a_script_with_many_keys_lets_no_read_fail)
     buffer_free(&requests);
 }
 
-/* Its shadow would have read the hidden key after the first write. */
+/* The key a names the hidden key.  The shadow reads k too late, and the repeated script another. */
 TEST(a_shadow_with_hidden_keys_is_not_used)
 {
-    CHECK(crash_leaves(
-        1, "", "EVAL_RO \"return redis.call('GET', 'k')\" 1 a\r\nSET k new\r\nSET a 1\r\n", lost));
+#define READ_NAMED "EVAL_RO \"return redis.call('GET', redis.call('GET', KEYS[1]))\" 1 a\r\n"
+    CHECK(crash_leaves(1, "SET a k\r\n" READ_NAMED, READ_NAMED "SET k new\r\nSET a b\r\n", lost));
+}
+
+/* The shadow's answer has a version that is filled in late, and is then replaced by an error. */
+TEST(a_shadow_that_is_not_kept_leaves_no_version_open)
+{
+    struct several nodes = four(1, "1");
+    CHECK(begins(ASK(nodes.second, "EVAL_RO", "return redis.call('GET', 'h')", "0"), "$-1"));
+    CHECK(begins(ASK(nodes.second, "EVAL", "return redis.call('SET', 'long', ('x'):rep(300))", "0"),
+                 "+OK"));
+    send_text(nodes.second,
+              "EXEC 2 GET long 2 GETV k 3 EVAL_RO \"return redis.call('GET', 'h')\" 0\r\n"
+              "EVAL \"return redis.call('SET', 'k', 'v')\" 0\r\nDEL k\r\n");
+    CHECK(strstr(answers(nodes.second, 500), "+OK\r\n:1\r\n") != NULL);
+    several_free(&nodes);
+}
+
+/* It gets a shadow only to keep its order with the MGET, and its answer is too long for that. */
+TEST(a_long_read_that_nothing_has_passed_runs_again)
+{
+    CHECK(crash_leaves(1, "SETRANGE long 99999 x\r\n", "GET long\r\nMGET a k\r\nDEL k\r\n",
+                       "$100000"));
 }
 
 TEST(a_read_in_json_keeps_its_version)

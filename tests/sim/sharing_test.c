@@ -194,6 +194,12 @@ TEST(a_read_does_not_see_the_write_behind_it)
         CHECK_EQ(entries_of(&nodes, nodes.first, "INCR a\r\nEXISTS b c e\r\nINCR e\r\n",
                             ":2\r\n:2\r\n:1\r\n"),
                  2);
+        /* The key gx of this read is hidden, so it has no shadow. */
+        CHECK(begins(ASK(nodes.first, "RPUSH", "l", "x"), ":1"));
+        CHECK_EQ(entries_of(&nodes, nodes.first,
+                            "INCR f\r\nSORT_RO l BY none GET g*\r\nINCR gx\r\n",
+                            ":1\r\n*1\r\n$-1\r\n:1\r\n"),
+                 2);
         /* This read is logged, so it has its place inside of the entry. */
         CHECK_EQ(entries_of(&nodes, nodes.first, "INCR a\r\nGET c\r\nINCR c\r\n",
                             ":3\r\n$1\r\n1\r\n:2\r\n"),

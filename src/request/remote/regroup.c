@@ -296,6 +296,7 @@ void remote_unpark(struct forward *forward)
 void remote_regroup(struct forward *forward)
 {
     uint64_t awaited_ms = reads_before_new_groups(forward);
+    pairs_leave_groups(forward);
     forward->is_regrouping = true;
     struct list before;
     list_init(&before);

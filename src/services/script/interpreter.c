@@ -68,6 +68,10 @@ static void look_at_clock(struct script_engine *engine)
         }
     }
     struct effects *effects = run->ctx != NULL ? run->ctx->effects : NULL;
+    if (effects != NULL && UNLIKELY(effects->is_shadow) && passed_ms >= SHADOW_SCRIPT_MS) {
+        halt(engine, SCRIPT_OUT_OF_TIME);
+        return;
+    }
     if (effects != NULL && UNLIKELY(effects->is_trial)) {
         if (passed_ms >= SPECULATION_MS) {
             halt(engine, SCRIPT_RUNS_AGAIN);

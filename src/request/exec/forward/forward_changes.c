@@ -68,25 +68,24 @@ bool write_may_change_any_key(const struct request *write)
     if (LIKELY(has_one_key(write->command))) {
         return write->command->id == COMMAND_ID_move;
     }
-    bool has_script = false;
+    if (!has_unnamed_keys(write)) {
+        return false;
+    }
     struct call call;
     for (uint32_t at = 0; request_call_next(write, &at, &call);) {
-        if (call.command == NULL) {
-            continue;
-        }
-        bool is_script = (call.command->flags & COMMAND_SCRIPT) != 0;
         struct request one = { .command = call.command, .argc = call.argc, .argv = call.argv };
-        if (!is_script && (call.command->flags & COMMAND_WRITE) != 0 && has_unnamed_keys(&one)) {
+        if (call.command != NULL &&
+            (call.command->flags & (COMMAND_WRITE | COMMAND_SCRIPT)) == COMMAND_WRITE &&
+            has_unnamed_keys(&one)) {
             return true;
         }
-        has_script |= is_script;
     }
     uint32_t keys = 0;
     for (struct key_walk walk = { 0 };
-         has_script && command_key_next(write->command, write->argc, write->argv, &walk);) {
+         command_key_next(write->command, write->argc, write->argv, &walk);) {
         keys++;
     }
-    return has_script && (write->origin.node != 0 || keys > CHANGED_KEYS_MAX);
+    return write->origin.node != 0 || keys > CHANGED_KEYS_MAX;
 }
 
 /* ── entering writes ─────────────────────────────────────────────────────────────────────────── */

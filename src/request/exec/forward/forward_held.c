@@ -69,7 +69,12 @@ bool held_note_repeated(struct kept *kept, struct slice list)
         kept->changed->size = (uint32_t)keys.size;
         slice_copy(kept->changed->bytes, keys);
     } else if (kept->changed != NULL && !kept->request.is_write) { /* each run has its own keys */
-        changed_keys_add_all(kept->changed);
+        if (keys.size == 0) {
+            changed_keys_add_all(kept->changed);
+        }
+        for (size_t at = CHANGED_KEYS_HEAD_BYTES; at < keys.size; at += CHANGED_KEY_BYTES) {
+            changed_keys_add(kept->changed, load_u32(keys.data + at));
+        }
     }
     return list.size == 0;
 }
@@ -131,9 +136,10 @@ static void shadow_deliver(struct forward *forward, const struct kept *read)
     uint64_t version = 0;
     if (read_needs_version(&read->request) && reply_begins(resp, head)) {
         struct slice both = slice_make(resp.data + strlen(head), resp.size - strlen(head));
-        resp = slice_make(both.data, reply_value_size(both));
-        const char *number = resp.data + resp.size + strlen(":");
-        (void)text_to_u64(slice_make(number, both.size - resp.size - strlen(":\r\n")), &version);
+        struct slice value = slice_make(both.data, reply_value_size(both));
+        const char *number = value.data + value.size + strlen(":");
+        (void)text_to_u64(slice_make(number, both.size - value.size - strlen(":\r\n")), &version);
+        resp = read->request.command->id == COMMAND_ID_get ? value : resp;
     }
     answer_replay(forward->answers, &read->request.asker, read->request.command, resp, version);
 }

@@ -375,7 +375,8 @@ bool reads_let_group_send(struct forward *forward, struct kept_group *group);
  * such a read is a GETV. */
 static inline bool read_needs_version(const struct request *read)
 {
-    return read->command->id == COMMAND_ID_get && !read->is_resp;
+    return (read->command->id == COMMAND_ID_get || read->command->id == COMMAND_ID_getv) &&
+           !read->is_resp;
 }
 
 /* A read that `is_judged` is answered.  This takes the place of settling it, and takes the gaps. */
@@ -394,6 +395,8 @@ void held_free(struct forward *forward, struct held *held);
 
 /* Before a write is kept that reads may have come before. */
 void pairs_find(struct forward *forward, const struct request *write);
+/* The groups are about to change, and shadows to be dropped: the reads are entered anew. */
+void pairs_leave_groups(struct forward *forward);
 /* Before anything is sent, if some were found. */
 void pairs_number(struct forward *forward);
 

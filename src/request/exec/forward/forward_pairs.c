@@ -15,7 +15,7 @@
  * that can have neither holds its connection's writes back (forward_may_log, front/order.h).
  *
  * The reads of a key must stay in their order.  So when a read of several keys is logged, all other
- * unanswered reads of its connection are logged with it.
+ * unanswered reads of its connection in that group are logged with it.
  *
  * Reads are looked at only when a write follows other requests of its connection.  They are put
  * into a table then, and numbers are set aside for those of this turn: a leader that meets a node's
@@ -28,6 +28,7 @@
 #include "base/order.h"
 #include "partition/locks.h"
 #include "partition/logged_reads.h"
+#include "partition/overlay.h"
 #include "replication/consensus.h"
 #include "request/common/common.h"
 
@@ -38,7 +39,7 @@ static void read_enter(struct forward *forward, struct kept *read, bool gets_num
 {
     enum asker_kind kind = read->request.asker.kind;
     if ((kind != ASKER_CLIENT && kind != ASKER_PART) || read->connection == 0 ||
-        read->long_call != NULL || read->group->route == forward->routes[0]) {
+        read->long_call != NULL || read->is_paired || read->group->route == forward->routes[0]) {
         return;
     }
     if (gets_number && kind == ASKER_CLIENT && read->request.scope < GROUP_WIDE) {
@@ -68,6 +69,17 @@ static void reads_enter(struct forward *forward)
         }
     }
     pairs->unentered = 0;
+}
+
+void pairs_leave_groups(struct forward *forward)
+{
+    for (struct list *at = forward->ages.next; at != &forward->ages; at = at->next) {
+        struct kept *kept = OWNER_OF(at, struct kept, in_age);
+        if (read_is_in_table(&kept->links)) {
+            read_table_remove(&forward->pairs.table, kept);
+        }
+    }
+    forward->pairs.unentered = 1;
 }
 
 static bool is_a_disk_full(const struct disks *disks)
@@ -140,6 +152,9 @@ static bool shadow_add(struct forward *forward, struct kept *read, const struct 
     shadow.origin = (struct request_origin){ 0 };
     shadow.is_write = shadow.is_logged_read = shadow.is_shadow = shadow.follows_writes = true;
     shadow.lists_keys = false;
+    shadow.home = shadow.scope < GROUP_WIDE ? shadow.scope
+                                            : overlay_home(forward->dispatch->shard, shadow.command,
+                                                           shadow.argc, shadow.argv);
     shadow.precedes_overlay = write->precedes_overlay;
     read->partner = forward_keep(forward, &shadow);
     read->partner->partner = read;
@@ -151,11 +166,12 @@ static bool shadow_add(struct forward *forward, struct kept *read, const struct 
 }
 
 /* The reads are linked from the oldest on.  Those after one with a shadow get shadows as well, so
- * that the log has them in their order. */
-static void reads_pair(struct forward *forward, struct kept *read, const struct request *write)
+ * that the log has them in their order.  With `has_shadows` all do. */
+static void reads_pair(struct forward *forward, struct kept *read, const struct request *write,
+                       bool has_shadows)
 {
     struct pairs *pairs = &forward->pairs;
-    for (bool has_shadows = false; read != NULL; read = read->links.next_taken) {
+    for (; read != NULL; read = read->links.next_taken) {
         bool is_in_time = read->arrival > pairs->after && may_be_logged(forward, read);
         if ((has_shadows || !is_in_time) && shadow_add(forward, read, write)) {
             has_shadows = true;
@@ -186,18 +202,21 @@ void pairs_find(struct forward *forward, const struct request *write)
          !takes_all && table->count > 0 &&
          command_key_next(write->command, write->argc, write->argv, &walk);) {
         uint64_t hash = keyspace_hash(keyspace, write->argv[walk.at]);
-        enum key_readers readers = read_table_readers(table, connection, hash);
-        if (readers == READERS_NONE ||
+        if (!read_table_has_key(table, connection, hash) ||
             key_use_at(write->command, write->argc, write->argv, &walk) == KEY_READ) {
             continue;
         }
-        takes_all = readers == READERS_WIDE;
+        takes_all = read_table_has_wide(table, connection, hash);
         if (!takes_all) {
-            reads_pair(forward, read_table_take_key(table, connection, hash), write);
+            reads_pair(forward, read_table_take_key(table, connection, hash), write,
+                       /* has_shadows= */ false);
         }
     }
-    if (takes_all) {
-        reads_pair(forward, read_table_take_all(table, connection, group), write);
+    /* Some may be taken only for their order.  They can run again if their answer is not kept, which
+     * a read that is logged itself cannot. */
+    struct kept *oldest = takes_all ? read_table_take_all(table, connection, group) : NULL;
+    if (oldest != NULL) {
+        reads_pair(forward, oldest, write, /* has_shadows= */ oldest->links.next_taken != NULL);
     }
 }
 

@@ -124,15 +124,18 @@ bool read_table_prepare(struct read_table *table, const struct keyspace *keyspac
     return *bucket_of(table, connection, what_of_group(group)) != NULL;
 }
 
-enum key_readers read_table_readers(struct read_table *table, uint64_t connection, uint64_t hash)
+bool read_table_has_key(struct read_table *table, uint64_t connection, uint64_t hash)
 {
-    enum key_readers readers = READERS_NONE;
-    for (struct read_link *link = link_first(table, connection, what_of_key(hash));
-         link != NULL && readers != READERS_WIDE;
-         link = link_find(link->next, connection, link->what)) {
-        readers = link->read->has_key_hash ? READERS_NARROW : READERS_WIDE;
+    return link_first(table, connection, what_of_key(hash)) != NULL;
+}
+
+bool read_table_has_wide(struct read_table *table, uint64_t connection, uint64_t hash)
+{
+    struct read_link *link = link_first(table, connection, what_of_key(hash));
+    while (link != NULL && link->read->has_key_hash) {
+        link = link_find(link->next, connection, link->what);
     }
-    return readers;
+    return link != NULL;
 }
 
 /* No read has two links of this kind. */

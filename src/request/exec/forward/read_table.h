@@ -48,11 +48,11 @@ void read_table_remove(struct read_table *table, struct kept *read);
 bool read_table_prepare(struct read_table *table, const struct keyspace *keyspace,
                         uint64_t connection, uint32_t group);
 
-/* What a connection's unanswered reads have to do with a key. */
-enum key_readers { READERS_NONE, READERS_NARROW, READERS_WIDE };
-enum key_readers read_table_readers(struct read_table *table, uint64_t connection, uint64_t hash);
+/* Whether the connection has a read of the key, and whether it has a wide one. */
+bool read_table_has_key(struct read_table *table, uint64_t connection, uint64_t hash);
+bool read_table_has_wide(struct read_table *table, uint64_t connection, uint64_t hash);
 
 /* These remove reads, and return the oldest.  The others follow it by `next_taken`.  The first is
- * for a key with READERS_NARROW. */
+ * for a key that has no wide read. */
 struct kept *read_table_take_key(struct read_table *table, uint64_t connection, uint64_t hash);
 struct kept *read_table_take_all(struct read_table *table, uint64_t connection, uint32_t group);
