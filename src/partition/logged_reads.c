@@ -63,7 +63,9 @@ bool logged_read_is_cheap(const struct shard *shard, const struct call *read)
 uint32_t logged_read_seed(struct shard *shard, uint32_t partition, const struct proposal *read)
 {
     struct call call = { .command = read->command, .argc = read->argc, .argv = read->argv };
-    if (!is_cheap(shard, &call) || group_is_disputed(&shard->groups[partition])) {
+    bool is_short = forecast_shapes[read->command->id] == SHAPE_STRINGS &&
+                    !forecast_may_be_long(shard, read->command, partition);
+    if (!(is_short || is_cheap(shard, &call)) || group_is_disputed(&shard->groups[partition])) {
         return read->is_shadow ? LOGGED_SHADOW_UNKEPT : LOGGED_READ_UNKEPT;
     }
     uint32_t odd = (uint32_t)prng_next(&shard->prng) | 1;

@@ -120,39 +120,52 @@ size_t forward_wire_answer_write(const struct forward_wire_answer *answer, char 
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
 
+/* NULL: it is malformed. */
+static const char *origin_read(const char *at, const char *end, struct request_origin *out)
+{
+    if (end - at < 8) {
+        return NULL;
+    }
+    out->node = load_u64(at);
+    at = varint_read_only(at + 8, end, &out->boot);
+    at = varint_read_only(at, end, &out->seq);
+    at = varint_read_only(at, end, &out->floor);
+    return out->node != 0 && out->floor <= out->seq ? at : NULL;
+}
+
 bool forward_wire_request_read(struct slice *left, struct forward_wire_request *out)
 {
-    struct wire wire = wire_of(*left);
-    *out = (struct forward_wire_request){ .id = wire_fixed(&wire, 8) };
-    uint64_t group = wire_number(&wire);
+    if (left->size < 8) {
+        return false;
+    }
+    const char *end = left->data + left->size;
+    uint64_t group = 0;
+    uint64_t source = 0;
+    *out = (struct forward_wire_request){ .id = load_u64(left->data) };
+    const char *at = varint_read_only(left->data + 8, end, &group);
+    at = varint_read_only(at, end, &out->term);
+    if (at == NULL || at == end || group > UINT32_MAX) {
+        return false;
+    }
+    uint8_t flags = (uint8_t)*at++;
+    bool has_origin = (flags & FLAG_HAS_ORIGIN) != 0;
+    at = has_origin ? origin_read(at, end, &out->origin) : at;
+    at = (flags & FLAG_HAS_SOURCE) != 0 ? varint_read_only(at, end, &source) : at;
+    if (at == NULL) {
+        return false;
+    }
     out->group = (uint32_t)group;
-    out->term = wire_number(&wire);
-    uint8_t flags = (uint8_t)wire_fixed(&wire, 1);
-    out->is_write = (flags & FLAG_WRITE) != 0;
+    out->is_shadow = has_origin && (flags & FLAG_WRITE) == 0;
+    out->is_write = has_origin || (flags & FLAG_WRITE) != 0;
     out->follows_writes = (flags & FLAG_FOLLOWS_WRITES) != 0;
     out->is_resp = (flags & FLAG_RESP) != 0;
     out->precedes_overlay = (flags & FLAG_GUEST) != 0;
     out->is_step = (flags & FLAG_STEP) != 0;
     out->is_renewed = (flags & FLAG_RENEWED) != 0;
-    if ((flags & FLAG_HAS_ORIGIN) != 0) {
-        out->origin.node = wire_fixed(&wire, 8);
-        out->origin.boot = wire_number(&wire);
-        out->origin.seq = wire_number(&wire);
-        out->origin.floor = wire_number(&wire);
-        if (out->origin.node == 0 || out->origin.floor > out->origin.seq) {
-            return false;
-        }
-        out->is_shadow = !out->is_write;
-        out->is_write = true;
-    }
-    uint64_t source = (flags & FLAG_HAS_SOURCE) != 0 ? wire_number(&wire) : 0;
     out->source = (uint16_t)source;
     out->independent_by = (uint32_t)(source >> 16);
     out->lists_keys = (source & SOURCE_LISTS_KEYS) != 0;
-    if (wire.has_failed || group > UINT32_MAX) {
-        return false;
-    }
-    *left = wire.left;
+    *left = slice_make(at, (size_t)(end - at));
     return true;
 }
 

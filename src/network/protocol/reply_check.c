@@ -24,13 +24,17 @@ static void value_done(struct value_walk *walk);
 static bool value_line(struct value_walk *walk, struct slice *out)
 {
     const char *begin = walk->at;
-    const char *stop = memchr(begin, '\r', (size_t)(walk->end - begin));
-    if (stop == NULL || walk->end - stop < 2 || stop[1] != '\n') {
+    const char *stop = begin; /* Most lines have a few bytes, for which memchr is too slow. */
+    while (stop < walk->end &&
+           (*stop > '\r' || (*stop != '\r' && *stop != '\n' && *stop != '\0'))) {
+        stop++;
+    }
+    if (walk->end - stop < 2 || stop[0] != '\r' || stop[1] != '\n') {
         return false;
     }
     *out = slice_make(begin, (size_t)(stop - begin));
     walk->at = stop + 2;
-    return memchr(begin, '\n', out->size) == NULL && memchr(begin, '\0', out->size) == NULL;
+    return true;
 }
 
 static bool value_bulk(struct value_walk *walk, char kind, struct slice line)

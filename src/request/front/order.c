@@ -152,7 +152,8 @@ static uint32_t group_of(const struct dispatch *dispatch, const struct request *
 }
 
 /* Whether an unanswered read that cannot be logged may have a key of the request. */
-COLD static bool meets_unlogged_read(const struct dispatch *dispatch, const struct request *request)
+__attribute__((noinline)) static bool meets_unlogged_read(const struct dispatch *dispatch,
+                                                          const struct request *request)
 {
     struct conn_order *order = &conn_info(request->conn)->order;
     const struct command *command = request->command;

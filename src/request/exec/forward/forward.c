@@ -864,6 +864,9 @@ bool forward_is_turned_away(struct slice resp)
 {
     static const char *const words[] = { "NOQUORUM", "BUSY",        "OOM",
                                          "MISCONF",  "CLUSTERDOWN", "LOADING" };
+    if (LIKELY(resp.size == 0 || resp.data[0] != '-')) {
+        return false;
+    }
     for (size_t i = 0; i < ARRAY_COUNT(words); i++) {
         if (error_begins(resp, words[i])) {
             return true;

@@ -103,12 +103,17 @@ bool forward_may_log(const struct forward *forward, const struct request *read)
     return read->wire_bytes <= SHADOW_BYTES_MAX && is_loggable(forward, read);
 }
 
+static bool goes_to_other(const struct forward *forward, const struct kept *read)
+{
+    return read->group != &forward->parked && read->group->route != forward->routes[0];
+}
+
 /* *out is valid until the next call. */
 static bool may_have_shadow(struct forward *forward, const struct kept *read, struct request *out)
 {
     *out = forward_kept_request_in(read, &forward->pairs.args);
-    return read->group != &forward->parked && read->group->route != forward->routes[0] &&
-           is_loggable(forward, out) && request_bundle_kind(out) == BUNDLE_NONE;
+    return goes_to_other(forward, read) && is_loggable(forward, out) &&
+           request_bundle_kind(out) == BUNDLE_NONE;
 }
 
 /* The read itself can stand in the log.  Its answer is kept without the version of its key. */
@@ -239,7 +244,8 @@ void pairs_number(struct forward *forward)
         struct kept *kept = OWNER_OF(at, struct kept, in_age);
         kept->writes_before += kept->group->newly_logged;
         kept->home_writes_before += logged;
-        if (kept->is_paired && may_be_logged(forward, kept)) {
+        if (kept->is_paired && !kept->was_sent && goes_to_other(forward, kept) &&
+            !kept->request.is_write) {
             kept->request.is_write = kept->request.is_logged_read = true;
             kept_number(forward, kept, kept->request.origin.seq);
             kept->group->newly_logged++;
