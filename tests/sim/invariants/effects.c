@@ -65,6 +65,20 @@ static bool may_be_guest(const struct sim *sim, const struct sim_op *op)
     return false;
 }
 
+/* Its connection had a read of a pair under way with it, whose shadow runs over an overlay. */
+static bool may_be_guest_of_shadow(const struct sim *sim, const struct sim_op *op)
+{
+    for (uint32_t i = sim->history.count; i-- > 0;) {
+        const struct sim_op *read = &sim->history.ops[i];
+        if (read->client == op->client && !sim_op_is_write(read) &&
+            sim->history.keys[read->key].is_pair && read->invoked < op->returned &&
+            op->invoked < read->returned) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* A script orders the requests after it, until its connection has nothing under way. */
 static bool follows_script(const struct sim *sim, const struct sim_op *op)
 {
@@ -106,7 +120,7 @@ static bool may_be_overwritten(const struct sim *sim, const struct sim_op *op)
 {
     const struct sim_key *key = &sim->history.keys[op->key];
     bool may_share = key->is_spread || sim_op_is_script(sim, op) || may_be_guest(sim, op) ||
-                     may_be_batched(sim, op);
+                     may_be_guest_of_shadow(sim, op) || may_be_batched(sim, op);
     for (uint32_t i = key->first_op; may_share && i != UINT32_MAX;
          i = sim->history.ops[i].next_of_key) {
         const struct sim_op *other = &sim->history.ops[i];
