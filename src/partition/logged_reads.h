@@ -9,8 +9,8 @@
  * keep that error, and only the replica at which somebody waits runs the read.  Other seeds are
  * odd, except those of shadows.  No client waits for a shadow, so nobody runs one that is not kept.
  *
- * A shadow that is no plain read of one partition runs over an overlay (overlay.h) instead, and only
- * its answer is logged.
+ * A shadow that is no plain read of one partition runs over an overlay (overlay.h) instead, and
+ * only its answer is logged.
  */
 #pragma once
 

@@ -57,7 +57,8 @@ AT_THE_NODE = [
          event=LONG_CUT),
     Rule("lost subscriber|lost case: .* before a new subscription",
          "A subscription has no position, so it cannot resume where its connection ended."),
-    Rule("doubled (limiter|transaction|subscriber|case)|lost (take|reads)|\\w+ case: (SET NX|GETDEL)",
+    Rule("doubled (limiter|transaction|subscriber|case)|lost (take|reads)|"
+         "\\w+ case: (SET NX|GETDEL)",
          "The library sends an unanswered request again, and nothing marks it as a repetition.",
          event=FAILURES),
     Rule("doubled worker",

@@ -107,6 +107,8 @@ TEST(also_at_the_slot_port_of_several_groups)
     CHECK(begins(ASK(nodes.first, "FT.CREATE", "k", "SCHEMA", "t", "TAG"), "+OK"));
     CHECK(begins(ASK(asked, "EVAL_RO", asks, "1", "k"), "$1\r\nk\r\n"));
     CHECK(begins(ASK(asked, "EVALSHA_RO", sha, "1", "k"), "$1\r\nk\r\n"));
+    CHECK(begins(ASK(asked, "EVAL_RO", "redis.call('DBSIZE') return 'DRAFT.'", "1", "k"),
+                 "-CROSSSLOT"));
     send_text(asked,
               "SET k 1\r\nEVAL_RO \"redis.call('FT._LIST') return redis.call('GET', KEYS[1])\" "
               "1 k\r\nSET k 2\r\n");

@@ -56,8 +56,9 @@ bool request_asks_for_index(const struct request *request)
     }
     struct slice rest = request->argv[1];
     for (const char *at = NULL; (at = memchr(rest.data, 'F', rest.size)) != NULL;) {
+        bool is_quoted = at > request->argv[1].data && (at[-1] == '\'' || at[-1] == '"');
         rest = slice_make(at + 1, rest.size - (size_t)(at + 1 - rest.data));
-        if (slice_begins(rest, "T.")) {
+        if (is_quoted && slice_begins(rest, "T.")) {
             return true;
         }
     }

@@ -284,6 +284,7 @@ void remote_unpark(struct forward *forward)
             asker_has_its_turn(&kept->request.asker)) {
             list_remove(at);
             forward_enqueue(forward, kept);
+            pairs_note_unparked(forward, kept);
             conn_info(conn)->order.parking =
                 may_stray(forward, kept, conn) ? CONN_PARKS : CONN_UNPARKS;
         } else {
@@ -296,7 +297,7 @@ void remote_unpark(struct forward *forward)
 void remote_regroup(struct forward *forward)
 {
     uint64_t awaited_ms = reads_before_new_groups(forward);
-    pairs_leave_groups(forward);
+    pairs_clear(forward);
     forward->is_regrouping = true;
     struct list before;
     list_init(&before);

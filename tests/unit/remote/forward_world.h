@@ -628,6 +628,13 @@ bool access_has_unnamed_keys(const struct access *access)
     return false;
 }
 
+uint32_t overlay_home(const struct shard *shard, const struct command *command, uint32_t argc,
+                      const struct slice *argv)
+{
+    (void)shard, (void)command, (void)argc, (void)argv;
+    return 0;
+}
+
 /* Groups stay as they are here, and no request leaves its own (tests/sim/txn_test.c has that). */
 const char overlay_outside[] = "-outside\r\n";
 

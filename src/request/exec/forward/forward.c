@@ -107,9 +107,6 @@ static void requests_drop(struct forward *forward, struct list *requests)
     while (!list_is_empty(requests)) {
         struct kept *kept = OWNER_OF(requests->next, struct kept, in_age);
         list_remove(&kept->in_age);
-        if (read_is_in_table(&kept->links)) {
-            read_table_remove(&forward->pairs.table, kept);
-        }
         answer_drop(&kept->request.asker);
         forward_kept_free(forward, kept);
     }
@@ -120,6 +117,7 @@ void forward_free(struct forward *forward)
     if (forward == NULL) {
         return;
     }
+    pairs_clear(forward);
     requests_drop(forward, &forward->held);
     requests_drop(forward, &forward->ages);
     for (uint32_t i = 0; i < forward->routes_count; i++) {

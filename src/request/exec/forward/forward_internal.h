@@ -395,8 +395,10 @@ void held_free(struct forward *forward, struct held *held);
 
 /* Before a write is kept that reads may have come before. */
 void pairs_find(struct forward *forward, const struct request *write);
-/* The groups are about to change, and shadows to be dropped: the reads are entered anew. */
-void pairs_leave_groups(struct forward *forward);
+/* Empties the table, as when the groups change.  The next write enters the reads anew. */
+void pairs_clear(struct forward *forward);
+/* A read has left the parked ones, and is to be entered under its group. */
+void pairs_note_unparked(struct forward *forward, const struct kept *read);
 /* Before anything is sent, if some were found. */
 void pairs_number(struct forward *forward);
 

@@ -34,12 +34,19 @@
 
 /* ── finding them ────────────────────────────────────────────────────────────────────────────── */
 
-/* A leader's own clients do not outlive it. */
+/* A leader's own clients fail with it, so their reads are not logged. */
+static bool goes_to_other(const struct forward *forward, const struct kept *read)
+{
+    return read->group != &forward->parked && read->group->route != forward->routes[0];
+}
+
 static void read_enter(struct forward *forward, struct kept *read, bool gets_number)
 {
     enum asker_kind kind = read->request.asker.kind;
+    bool is_known = read_is_in_table(&read->links) || read->is_paired || read->partner != NULL ||
+                    read->held != NULL;
     if ((kind != ASKER_CLIENT && kind != ASKER_PART) || read->connection == 0 ||
-        read->long_call != NULL || read->is_paired || read->group->route == forward->routes[0]) {
+        read->long_call != NULL || is_known || !goes_to_other(forward, read)) {
         return;
     }
     if (gets_number && kind == ASKER_CLIENT && read->request.scope < GROUP_WIDE) {
@@ -71,7 +78,15 @@ static void reads_enter(struct forward *forward)
     pairs->unentered = 0;
 }
 
-void pairs_leave_groups(struct forward *forward)
+/* Such reads get no numbers, which would be out of order. */
+static void enter_anew(struct forward *forward, uint64_t arrival)
+{
+    struct pairs *pairs = &forward->pairs;
+    pairs->unentered = pairs->unentered != 0 ? min_u64(pairs->unentered, arrival) : arrival;
+    pairs->after = forward->arrivals;
+}
+
+void pairs_clear(struct forward *forward)
 {
     for (struct list *at = forward->ages.next; at != &forward->ages; at = at->next) {
         struct kept *kept = OWNER_OF(at, struct kept, in_age);
@@ -79,7 +94,14 @@ void pairs_leave_groups(struct forward *forward)
             read_table_remove(&forward->pairs.table, kept);
         }
     }
-    forward->pairs.unentered = 1;
+    enter_anew(forward, /* arrival= */ 1);
+}
+
+void pairs_note_unparked(struct forward *forward, const struct kept *read)
+{
+    if (!read->request.is_write) {
+        enter_anew(forward, read->arrival);
+    }
 }
 
 static bool is_a_disk_full(const struct disks *disks)
@@ -101,11 +123,6 @@ static bool is_loggable(const struct forward *forward, const struct request *rea
 bool forward_may_log(const struct forward *forward, const struct request *read)
 {
     return read->wire_bytes <= SHADOW_BYTES_MAX && is_loggable(forward, read);
-}
-
-static bool goes_to_other(const struct forward *forward, const struct kept *read)
-{
-    return read->group != &forward->parked && read->group->route != forward->routes[0];
 }
 
 /* *out is valid until the next call. */
@@ -217,8 +234,8 @@ void pairs_find(struct forward *forward, const struct request *write)
                        /* has_shadows= */ false);
         }
     }
-    /* Some may be taken only for their order.  They can run again if their answer is not kept, which
-     * a read that is logged itself cannot. */
+    /* Some may be taken only for their order.  With a shadow, such a read can still run again if
+     * its answer is not kept. */
     struct kept *oldest = takes_all ? read_table_take_all(table, connection, group) : NULL;
     if (oldest != NULL) {
         reads_pair(forward, oldest, write, /* has_shadows= */ oldest->links.next_taken != NULL);
