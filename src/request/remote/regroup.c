@@ -7,7 +7,8 @@
  * sent behind it is parked meanwhile.
  *
  * A read of all keys that must not be sent again (forward_reads.c) is parked too, and not split,
- * until its former leader has answered or refused it.
+ * until its former leader has answered or refused it.  So is a request of all keys behind a parked
+ * one, until its turn has come.
  *
  * In an ordered pipeline all requests but the first are parked.  One that may have been carried out
  * is sent again alone, when its turn has come.  The others go to the coordinator together.
@@ -118,10 +119,15 @@ static void park(struct forward *forward, struct kept *kept)
     list_push(&forward->parked.requests, &kept->in_group);
 }
 
+static bool parks(const struct forward *forward, const struct conn *conn)
+{
+    return forward->has_parked && conn != NULL && conn_state(conn)->order.parking == CONN_PARKS;
+}
+
 static void enqueue_or_park(struct forward *forward, struct kept *kept)
 {
     struct conn *conn = asker_conn(&kept->request.asker);
-    if (forward->has_parked && conn != NULL && conn_info(conn)->order.parking == CONN_PARKS) {
+    if (parks(forward, conn)) {
         park(forward, kept);
         return;
     }
@@ -156,8 +162,15 @@ static void sort_anew(struct forward *forward, struct kept *kept)
     }
     uint32_t scope = kept->request.is_step ? kept->request.scope
                                            : route_scope_again(forward->dispatch, &request);
-    kept->is_unplaced = scope == SCOPE_NONE && !kept->request.is_write && kept->is_exposed &&
-                        kept->request.asker.kind == ASKER_CLIENT;
+    /* These go to the coordinator as a whole.  It would run one right after an earlier one of its
+     * connection, without the parked requests between them. */
+    uint32_t id = request.command->id;
+    bool spans = (kept->doubts == 0 && request.command->spread == SPREAD_EVERYWHERE) ||
+                 id == COMMAND_ID_keys || id == COMMAND_ID_dbsize;
+    kept->is_unplaced =
+        scope == SCOPE_NONE && kept->request.asker.kind == ASKER_CLIENT &&
+        ((!kept->request.is_write && kept->is_exposed) ||
+         (spans && parks(forward, request.conn) && !MUTANT(MUT_SURVEY_PASSES_PARKED)));
     if (kept->is_unplaced) {
         park_behind(forward, request.conn);
         park(forward, kept);
@@ -176,10 +189,6 @@ static void sort_anew(struct forward *forward, struct kept *kept)
                                    : "TRYAGAIN the group was split while too many requests waited");
         return;
     }
-    /* These go to the coordinator as a whole. */
-    uint32_t id = request.command->id;
-    bool spans = (kept->doubts == 0 && request.command->spread == SPREAD_EVERYWHERE) ||
-                 id == COMMAND_ID_keys || id == COMMAND_ID_dbsize;
     if (kept->request.is_write) {
         reads_before_write_ends(forward, kept);
     } else { /* Nothing has passed this read, and no word on an earlier sending will find it. */

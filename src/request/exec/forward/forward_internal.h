@@ -40,7 +40,7 @@ struct kept {
     bool has_key_hash;   /* a read of one key, whose hash is in request.place */
     bool is_paired;      /* a read whose key a later write names (forward_pairs.c) */
     bool is_exposed;     /* a read (forward_reads.c) */
-    bool is_unplaced;    /* an exposed read of groups that have split: it is parked, and whole */
+    bool is_unplaced;    /* its groups have split, and it is parked as a whole (regroup.c) */
     bool may_expose;     /* a write that came behind an exposed read, or a shadow */
     bool is_judged;      /* an exposed read that is sent again (forward_held.c) */
     uint64_t connection; /* tells its client's from others, also of another node; 0: it has none */
