@@ -136,7 +136,8 @@ struct effects {
     bool is_trial;
     /* A script that publishes sets is_outside instead (request/common/independent.h). */
     bool is_independent;
-    /* The request copies a read that has run already, so a script gets only SHADOW_SCRIPT_MS. */
+    /* The request copies a read that has run already.  So it tells nobody of missing keys, and a
+     * script gets only SHADOW_SCRIPT_MS. */
     bool is_shadow;
     bool is_overlay_kept;   /* likewise, for unapplied_add_effects; effects_finish may clear it */
     struct drafts *drafts;  /* owned; after effects_finish.  NULL: none */

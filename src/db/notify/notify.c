@@ -4,6 +4,7 @@
 #include "db/notify/notify.h"
 
 #include "base/text.h"
+#include "db/effect.h"
 #include "db/notify/postbox.h"
 #include "storage/kv/kv_entry.h"
 
@@ -69,7 +70,9 @@ static void emit(const struct keyspace *keyspace, const struct command_ctx *ctx,
 
 void notify_send(const struct command_ctx *ctx, enum key_event event, struct slice key)
 {
-    emit(ctx->keyspace, ctx, event, key);
+    if (ctx->effects == NULL || !ctx->effects->is_shadow) {
+        emit(ctx->keyspace, ctx, event, key);
+    }
 }
 
 void notify_send_if_gone(const struct command_ctx *ctx, struct slice key)

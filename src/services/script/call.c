@@ -368,7 +368,8 @@ void api_count_error(const struct script_engine *engine, struct script_run *run)
 static void count_call(const struct script_engine *engine, const struct command *command,
                        bool has_run, const struct reply *reply)
 {
-    if (engine->node.host == NULL) {
+    const struct command_ctx *ctx = engine->run->ctx;
+    if (engine->node.host == NULL || UNLIKELY(ctx->effects != NULL && ctx->effects->is_shadow)) {
         return;
     }
     struct command_stats *stats = &engine->node.host->meter->commands[command->id];
