@@ -239,6 +239,9 @@ struct entry shard_entry_of_origin(const struct shard *shard, uint32_t partition
 /* Answers when the entry's partition remembers that its origin has sent the same before. */
 bool shard_answer_again(struct shard *shard, const struct entry *entry, const struct asker *asker,
                         const struct command *command);
+/* The version in the answer to a command that has run at this index; 0: there is none. */
+uint64_t shard_version_of(const struct shard *shard, uint32_t partition, uint64_t index,
+                          struct slice answer);
 /* Logs an entry that no client waits for; false when this node may not (not the leader). */
 bool shard_propose_entry(struct shard *shard, uint32_t group, enum entry_kind kind,
                          struct slice body);

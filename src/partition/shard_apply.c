@@ -33,7 +33,6 @@
 #include "partition/tier/tier.h"
 #include "replication/consensus.h"
 #include "services/push/push.h"
-#include "storage/sessions/spill.h"
 
 enum {
     APPLY_ROUND_MAX = 4096,  /* entries or commands of one group applied in one iteration */
@@ -344,39 +343,6 @@ static bool run_write(struct shard *shard, const struct shard_stage *stage, stru
 const char shard_stale[] = "UNKNOWN later numbers were used before this one: it was carried out "
                            "then, or never; nothing was done now";
 
-bool shard_answer_again(struct shard *shard, const struct entry *entry, const struct asker *asker,
-                        const struct command *command)
-{
-    struct slice answer = { 0 };
-    switch (sessions_look_entry(&shard->sessions[entry->group], entry, &answer)) {
-    case SESSION_DONE:
-        if (UNLIKELY(slice_equal(answer, slice_from(SESSION_REPLY_TOO_LARGE)))) {
-            (void)spill_find(shard->keyspace.partitions[entry->group], entry->origin_node,
-                             entry->origin_seq, &answer);
-        }
-        answer_announce_repeated(&shard->answers, asker, changed_keys_take(&answer));
-        answer_replay(&shard->answers, asker, command, answer, 0);
-        return true;
-    case SESSION_STALE:
-        answer_error(&shard->answers, asker, command, shard_stale);
-        return true;
-    case SESSION_REUSED:
-        answer_error(&shard->answers, asker, command,
-                     "SEQUSED this client has given this number to another request; nothing was "
-                     "done now");
-        return true;
-    case SESSION_FULL:
-        shard->sessions_refused++;
-        answer_error(&shard->answers, asker, command,
-                     "BUSY too many clients number their writes in this partition; nothing was "
-                     "written. There is room in a few minutes");
-        return true;
-    case SESSION_NEW:
-        break;
-    }
-    return false;
-}
-
 static bool is_logged_read(const struct shard_stage *stage)
 {
     return stage->entry.kind == ENTRY_COMMAND &&
@@ -407,11 +373,8 @@ static bool apply_once(struct shard *shard, const struct shard_stage *stage,
     if (asker->kind == ASKER_NOBODY) {
         return is_good;
     }
-    /* SET ... NX, EXEC behind WATCH: no new version. */
-    bool is_refused =
-        slice_equal(answer, slice_from("_\r\n")) || slice_equal(answer, slice_from("*-1\r\n"));
-    uint64_t offset = kv_import_record(shard->keyspace.partitions[entry->group]).version_offset;
-    answer_replay(&shard->answers, asker, command, answer, is_refused ? 0 : offset + entry->index);
+    answer_replay(&shard->answers, asker, command, answer,
+                  shard_version_of(shard, entry->group, entry->index, answer));
     return is_good;
 }
 

@@ -166,6 +166,39 @@ TEST(a_read_awaits_its_former_leader_through_a_split)
     }
 }
 
+/* The pipeline comes while its group is frozen.  Each request of all keys becomes a transaction. */
+TEST(requests_of_all_keys_keep_their_places_in_a_split)
+{
+    static const char *const scenes[][2] = {
+        { "MSET a 1 b 1\r\nDBSIZE\r\nDEL a b\r\n", "+OK\r\n:2\r\n:2\r\n" },
+        { "SET a 1\r\nKEYS *\r\nDEL a\r\n", "+OK\r\n*1\r\n$1\r\na\r\n:1\r\n" },
+        { "INCR a\r\nFLUSHDB\r\n", ":1\r\n+OK\r\n" },
+        { "INCR a\r\nDBSIZE\r\nINCR a\r\nFLUSHALL\r\n", ":1\r\n:1\r\n:2\r\n+OK\r\n" },
+    };
+    for (uint32_t i = 0; i < 2 * ARRAY_COUNT(scenes); i++) {
+        struct several nodes = four(i, "1");
+        struct machine *asked = i % 2 == 0 ? nodes.leader : nodes.second;
+        struct replica *replica = replica_on(&nodes, nodes.leader);
+        struct buffer requests = { 0 }, wanted = { 0 };
+        for (uint32_t round = 0; round < 4; round++) {
+            buffer_append_text(&requests, scenes[i / 2][0]);
+            buffer_append_text(&wanted, scenes[i / 2][1]);
+        }
+        buffer_append_byte(&wanted, '\0');
+        send_text(nodes.first, "CONFIG SET CLUSTER groups 4\r\n");
+        for (uint32_t step = 0; !replica->is_frozen; step++) {
+            ASSERT(step < 100000);
+            pass(asked, MS / 20, /* until_answer= */ false);
+        }
+        CHECK_EQ(sim_client_send(asked->client, buffer_slice(&requests)), requests.size);
+        CHECK(begins(answers(asked, 3000), wanted.data));
+        CHECK_EQ(asked->minidb->shard.consensus->count, 4 + 1);
+        buffer_free(&requests);
+        buffer_free(&wanted);
+        several_free(&nodes);
+    }
+}
+
 /* The leader keeps the pair behind requests of its own client, and has put all into its queue. */
 TEST(a_pair_that_waits_at_its_leader_during_a_split_is_refused)
 {
@@ -588,6 +621,27 @@ TEST(a_shadow_does_not_count)
     several_free(&nodes);
 }
 
+TEST(nor_does_one_over_an_overlay_show)
+{
+    struct several nodes = four(1, "1");
+    struct machine *asked = nodes.second;
+    CHECK(begins(ASK(asked, "EVAL_RO", READ_DECLARED, "2", "a", "k"), "$-1"));
+    CHECK(begins(ASK(nodes.leader, "CONFIG", "RESETSTAT"), "+OK"));
+    CHECK(begins(ASK(nodes.leader, "CONFIG", "SET", "notify-keyspace-events", "Em"), "+OK"));
+    wait_ms(&nodes, 1000);
+    CHECK(begins(ASK(nodes.first, "SUBSCRIBE", "__keyevent@0__:keymiss"), "*3"));
+    CHECK(begins(ASK(asked, "EVAL_RO", READ_DECLARED, "2", "a", "k"), "$-1"));
+    send_text(asked, "SET n 1\r\nMGET a b\r\nEVAL_RO \"" READ_DECLARED "\" 2 a k\r\nDEL a\r\n");
+    CHECK(begins(answers(asked, 500), "+OK\r\n*2\r\n$-1\r\n$-1\r\n$-1\r\n:0\r\n"));
+    uint32_t events = 0;
+    for (const char *at = answers(nodes.first, 500); (at = strstr(at, "message")) != NULL; at++) {
+        events++;
+    }
+    CHECK_EQ(events, 1 + 3);
+    CHECK(strstr(ASK(nodes.leader, "INFO", "commandstats"), "cmdstat_get:calls=2,") != NULL);
+    several_free(&nodes);
+}
+
 /* Before the client's node has heard of the disks, and afterwards. */
 TEST(a_read_is_answered_when_its_write_is_refused)
 {
@@ -740,6 +794,33 @@ TEST(a_read_in_json_keeps_its_version)
     CHECK(begins(answers(nodes.second, 1500), first));
     free(first);
     several_free(&nodes);
+}
+
+TEST(so_does_a_set_whose_answer_is_repeated)
+{
+    static const char *const sets[] = {
+        "{\"command\":\"SET k new\"}\n",
+        "{\"command\":\"SET k new\",\"client\":\"app\",\"seq\":1}\n",
+    };
+    for (uint32_t i = 0; i < ARRAY_COUNT(sets); i++) {
+        struct several nodes = four(i, "1");
+        char wanted[80];
+        sim_client_close(nodes.second->client);
+        nodes.second->client = sim_client_connect(nodes.world, nodes.second->node, PORT, NULL);
+        wait_ms(&nodes, 10);
+        sim_net_clog(nodes.world, nodes.leader->node, nodes.second->node, 60 * SECOND);
+        send_text(nodes.second, sets[i]);
+        wait_ms(&nodes, 10);
+        const char *stored = ASK(nodes.first, "GETV", "k");
+        CHECK(begins(stored, "*2\r\n$3\r\nnew\r\n:"));
+        (void)snprintf(wanted, sizeof(wanted),
+                       "{\"success\":true,\"data\":\"OK\",\"version\":%lld}",
+                       strtoll(strchr(stored, ':') + 1, NULL, 10));
+        CHECK(begins(ASK(nodes.first, "SET", "k", "newer"), "+OK"));
+        sim_node_pause(nodes.leader->node, 60 * SECOND);
+        CHECK(begins(answers(nodes.second, 1500), wanted));
+        several_free(&nodes);
+    }
 }
 
 /* Another client changes b between the reads, and again before they are repeated. */

@@ -41,6 +41,7 @@ struct client {
     uint32_t next;         /* in its chain, or of the free slots */
     uint32_t size;         /* of the answer */
     uint16_t digest;
+    bool is_command; /* as in struct client_write; it is not encoded */
     union {
         char bytes[INLINE_BYTES]; /* up to INLINE_BYTES */
         char *memory;             /* owned: more */
@@ -78,6 +79,7 @@ bool client_write_of(const struct entry *entry, struct client_write *out)
         .time_ms = entry->time_ms < U48_MAX ? entry->time_ms : U48_MAX,
         .digest = digest,
         .cluster_version = entry->cluster_version,
+        .is_command = entry->kind == ENTRY_COMMAND,
     };
     return true;
 }
@@ -308,6 +310,7 @@ void clients_note(struct clients *clients, const struct client_write *write, str
     client->time_ms = clock_ms;
     clients->seen_ms = write->time_ms;
     client->digest = write->digest;
+    client->is_command = write->is_command;
     client->size = SIZE_TOO_LARGE;
     if (room_take(clients, answer.size, write->cluster_version)) {
         answer_keep(clients, client, answer);
@@ -323,6 +326,13 @@ void clients_deinit(struct clients *clients)
     mem_free(clients->list);
     mem_free(clients->buckets);
     *clients = (struct clients){ 0 };
+}
+
+uint64_t clients_command_index(const struct clients *clients, uint64_t name, uint64_t seq)
+{
+    uint32_t slot = slot_find(clients, name);
+    const struct client *client = slot != 0 ? client_at(clients, slot) : NULL;
+    return client != NULL && client->seq == seq && client->is_command ? client->index : 0;
 }
 
 size_t clients_memory(const struct clients *clients)

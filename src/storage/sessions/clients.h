@@ -66,6 +66,7 @@ struct client_write {
     uint64_t index, time_ms; /* of its entry */
     uint16_t digest;         /* of the request */
     uint8_t cluster_version; /* of its entry */
+    bool is_command;         /* that entry is an ENTRY_COMMAND */
 };
 
 /* The seed for the entry of a request with this digest. */
@@ -83,6 +84,8 @@ MUST_USE enum session_answer clients_look_number(const struct clients *clients, 
                                                  uint64_t seq, struct slice *out_answer);
 /* It was run and answered (RESP3 bytes, copied).  Only for what clients_look called SESSION_NEW. */
 void clients_note(struct clients *clients, const struct client_write *write, struct slice answer);
+/* As sessions_command_index. */
+uint64_t clients_command_index(const struct clients *clients, uint64_t name, uint64_t seq);
 size_t clients_memory(const struct clients *clients);
 
 /* Appends the one encoding of these contents. */

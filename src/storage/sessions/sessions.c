@@ -45,6 +45,7 @@ static const uint32_t SIZE_TOO_LARGE = UINT32_MAX;
 struct session_result {
     uint64_t seq;
     uint32_t size;
+    uint32_t index; /* the low bits of sessions_command_index */
     union {
         char bytes[INLINE_BYTES]; /* up to INLINE_BYTES */
         char *memory;             /* owned: more */
@@ -77,8 +78,8 @@ static void session_settle(struct sessions *sessions, struct session *session, u
 static void session_clear(struct sessions *sessions, struct session *session);
 static void session_evict(struct sessions *sessions);
 static uint32_t result_place(const struct session *session, uint64_t seq);
-static void result_insert(struct sessions *sessions, struct session *session, uint64_t seq,
-                          uint32_t size, const char *bytes);
+static struct session_result *result_insert(struct sessions *sessions, struct session *session,
+                                            uint64_t seq, uint32_t size, const char *bytes);
 static void result_forget(struct sessions *sessions, struct session *session,
                           struct session_result *result);
 static void result_drop_first(struct sessions *sessions, struct session *session);
@@ -138,6 +139,19 @@ void sessions_note_entry(struct sessions *sessions, struct kv *kv, const struct 
         note(sessions, feature_is_on(entry->cluster_version, FEATURE_LONG_ANSWERS) ? kv : NULL,
              entry, reply);
     }
+}
+
+uint64_t sessions_command_index(const struct sessions *sessions, const struct entry *entry)
+{
+    struct slice reply;
+    uint64_t node = entry->origin_node;
+    if (sessions_look(sessions, node, entry->origin_boot, entry->origin_seq, &reply) !=
+        SESSION_DONE) {
+        return clients_command_index(&sessions->clients, node, entry->origin_seq);
+    }
+    const struct session *session = &sessions->list[session_place(sessions, node)];
+    uint32_t low = session->results[result_place(session, entry->origin_seq)].index;
+    return low == 0 ? 0 : session->index - ((uint32_t)session->index - low);
 }
 
 void sessions_prefetch(const struct sessions_wanted *wanted, uint32_t count)
@@ -284,7 +298,8 @@ static void note(struct sessions *sessions, struct kv *kv, const struct entry *e
         spill_put(kv, entry, session->node, seq, reply);
     }
     uint32_t size = is_kept ? (uint32_t)reply.size : SIZE_TOO_LARGE;
-    result_insert(sessions, session, seq, size, reply.data);
+    result_insert(sessions, session, seq, size, reply.data)->index =
+        entry->kind == ENTRY_COMMAND ? (uint32_t)entry->index : 0;
     if (session->count > SESSION_RESULTS_MAX) {
         session_settle(sessions, session, session->results[session->first].seq + 1);
     }
@@ -427,8 +442,8 @@ static void results_reserve(struct session *session)
     session->results = mem_realloc(session->results, session->capacity * sizeof(*session->results));
 }
 
-static void result_insert(struct sessions *sessions, struct session *session, uint64_t seq,
-                          uint32_t size, const char *bytes)
+static struct session_result *result_insert(struct sessions *sessions, struct session *session,
+                                            uint64_t seq, uint32_t size, const char *bytes)
 {
     ASSERT(session->count <= SESSION_RESULTS_MAX);
     results_reserve(session);
@@ -447,6 +462,7 @@ static void result_insert(struct sessions *sessions, struct session *session, ui
     sessions->bytes += RESULT_COST;
     *(kept > SESSION_REPLY_BYTES_MAX ? &session->long_bytes : &session->bytes) += kept;
     *(kept > SESSION_REPLY_BYTES_MAX ? &sessions->long_bytes : &sessions->bytes) += kept;
+    return result;
 }
 
 /* Only that it was answered stays. */

@@ -76,7 +76,11 @@ MUST_USE enum session_answer sessions_look_entry(const struct sessions *sessions
 void sessions_note_entry(struct sessions *sessions, struct kv *kv, const struct entry *entry,
                          struct slice reply);
 
-/* Fetches the memory that those two are going to need, for several entries together. */
+/* After SESSION_DONE: the index at which the write ran as a command.  It is 0 if its effects were
+ * logged instead.  It is 0 as well for a result from a snapshot, so it is no replicated state. */
+uint64_t sessions_command_index(const struct sessions *sessions, const struct entry *entry);
+
+/* Fetches the memory that looking and noting are going to need, for several entries together. */
 struct sessions_wanted {
     const struct sessions *sessions;
     uint64_t node;

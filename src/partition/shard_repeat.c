@@ -1,0 +1,53 @@
+/*
+ * shard_repeat.c — a write that is sent again gets its first answer from the sessions.
+ */
+#include "partition/shard.h"
+
+#include "db/changed_keys.h"
+#include "storage/sessions/spill.h"
+
+/* A refused SET ... NX, or EXEC behind WATCH, makes no new version. */
+uint64_t shard_version_of(const struct shard *shard, uint32_t partition, uint64_t index,
+                          struct slice answer)
+{
+    bool is_refused = index == 0 || slice_equal(answer, slice_from("_\r\n")) ||
+                      slice_equal(answer, slice_from("*-1\r\n"));
+    return is_refused
+               ? 0
+               : kv_import_record(shard->keyspace.partitions[partition]).version_offset + index;
+}
+
+bool shard_answer_again(struct shard *shard, const struct entry *entry, const struct asker *asker,
+                        const struct command *command)
+{
+    struct slice answer = { 0 };
+    switch (sessions_look_entry(&shard->sessions[entry->group], entry, &answer)) {
+    case SESSION_DONE:
+        if (UNLIKELY(slice_equal(answer, slice_from(SESSION_REPLY_TOO_LARGE)))) {
+            (void)spill_find(shard->keyspace.partitions[entry->group], entry->origin_node,
+                             entry->origin_seq, &answer);
+        }
+        answer_announce_repeated(&shard->answers, asker, changed_keys_take(&answer));
+        uint64_t index = sessions_command_index(&shard->sessions[entry->group], entry);
+        answer_replay(&shard->answers, asker, command, answer,
+                      shard_version_of(shard, entry->group, index, answer));
+        return true;
+    case SESSION_STALE:
+        answer_error(&shard->answers, asker, command, shard_stale);
+        return true;
+    case SESSION_REUSED:
+        answer_error(&shard->answers, asker, command,
+                     "SEQUSED this client has given this number to another request; nothing was "
+                     "done now");
+        return true;
+    case SESSION_FULL:
+        shard->sessions_refused++;
+        answer_error(&shard->answers, asker, command,
+                     "BUSY too many clients number their writes in this partition; nothing was "
+                     "written. There is room in a few minutes");
+        return true;
+    case SESSION_NEW:
+        break;
+    }
+    return false;
+}
