@@ -82,11 +82,13 @@ struct slice logged_read_kept(struct slice answer, uint8_t cluster_version)
     return answer.size <= kept_bytes_max(cluster_version) ? answer : slice_from(lost_answer);
 }
 
-/* Like a call of a transaction, and so alike on all replicas.  Only one of them counts it. */
+/* Like a call of a transaction, and so alike on all replicas.  Only one of them counts it.
+ * A shadow has no statistics, and so tells nobody of a missing key. */
 static struct slice run_everywhere(struct shard *shard, const struct entry *entry,
                                    const struct command_decoded *read, bool is_asked)
 {
     struct command_stats_delta uncounted = { 0 };
+    struct command_stats_delta *stats = is_asked ? &shard->delta : &uncounted;
     struct reply capture;
     shard->captured.size = 0;
     reply_begin_kept(&capture, &shard->captured);
@@ -102,7 +104,7 @@ static struct slice run_everywhere(struct shard *shard, const struct entry *entr
                                     .version = entry->index,
                                     .seed = entry->seed,
                                     .logged_under = entry->cluster_version,
-                                    .stats = is_asked ? &shard->delta : &uncounted,
+                                    .stats = logged_read_is_shadow(entry) ? NULL : stats,
                                 });
     reply_end(&capture);
     return buffer_slice(&shard->captured);

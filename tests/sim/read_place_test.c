@@ -621,7 +621,7 @@ TEST(a_shadow_does_not_count)
     several_free(&nodes);
 }
 
-TEST(nor_does_one_over_an_overlay_show)
+TEST(nor_does_it_show_in_key_events_or_in_the_calls_of_scripts)
 {
     struct several nodes = four(1, "1");
     struct machine *asked = nodes.second;
@@ -633,11 +633,14 @@ TEST(nor_does_one_over_an_overlay_show)
     CHECK(begins(ASK(asked, "EVAL_RO", READ_DECLARED, "2", "a", "k"), "$-1"));
     send_text(asked, "SET n 1\r\nMGET a b\r\nEVAL_RO \"" READ_DECLARED "\" 2 a k\r\nDEL a\r\n");
     CHECK(begins(answers(asked, 500), "+OK\r\n*2\r\n$-1\r\n$-1\r\n$-1\r\n:0\r\n"));
+    sim_net_clog(nodes.world, nodes.leader->node, nodes.outsider->node, 80 * (uint64_t)MS);
+    send_apart(&nodes, nodes.outsider, "STRLEN k\r\nSET k 1\r\n"); /* This shadow is plain. */
+    CHECK(begins(answers(nodes.outsider, 500), ":0\r\n+OK\r\n"));
     uint32_t events = 0;
     for (const char *at = answers(nodes.first, 500); (at = strstr(at, "message")) != NULL; at++) {
         events++;
     }
-    CHECK_EQ(events, 1 + 3);
+    CHECK_EQ(events, 1 + 3 + 1);
     CHECK(strstr(ASK(nodes.leader, "INFO", "commandstats"), "cmdstat_get:calls=2,") != NULL);
     several_free(&nodes);
 }

@@ -223,8 +223,8 @@ static inline bool request_may_leave_group(const struct shard *shard, const stru
 
 /* The one partition that the request is about; else its group; SCOPE_NONE: there are several. */
 uint32_t request_scope(const struct shard *shard, const struct request *request);
-/* Whether it is a read-only script with a string that begins with "FT.".  Such a script may need the
- * group of the catalog. */
+/* Whether it is a read-only script with a string that begins with "FT.".  Such a script may need
+ * the group of the catalog. */
 bool request_asks_for_index(const struct request *request);
 /* Whether families put the keys of a request into several groups, although they have one slot. */
 bool request_is_parted_by_families(const struct shard *shard, const struct request *request);
