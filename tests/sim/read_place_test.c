@@ -31,6 +31,7 @@ static const struct pair {
       true },
     { "EVAL_RO \"" READ_DECLARED "\" 2 a k\r\nDEL k\r\n", "$5\r\ntoken\r\n", ":1\r\n", true },
     { "OBJECT ENCODING k\r\nDEL k\r\n", "$6\r\nembstr\r\n", ":1\r\n", true },
+    { "GET k\r\nFLUSHDB\r\n", "$5\r\ntoken\r\n", "+OK\r\n", true },
     { "GET k\r\nONCE app 1 EVAL \"return redis.call('INCRBY', KEYS[1], 0)\" 1 n\r\n",
       "$5\r\ntoken\r\n", ":0\r\n", true },
     { "EVAL_RO \"return redis.call('GET', 'k')\" 1 {k}other\r\nDEL a\r\n", "$5\r\ntoken\r\n",
@@ -162,6 +163,25 @@ TEST(a_read_awaits_its_former_leader_through_a_split)
             }
         }
         CHECK_EQ(asked->minidb->shard.consensus->count, 4 + 1);
+        several_free(&nodes);
+    }
+}
+
+TEST(a_read_at_all_outlasts_a_split)
+{
+    for (uint32_t i = 0; i < 6; i++) {
+        struct several nodes = four(i, "1");
+        struct machine *asked = i % 3 == 0   ? nodes.leader
+                                : i % 3 == 1 ? nodes.second
+                                             : nodes.outsider;
+        CHECK(begins(ASK(asked, "SET", "k", "token"), "+OK"));
+        send_text(nodes.first, "CONFIG SET CLUSTER groups 4\r\n");
+        for (uint32_t turn = 0, after = 0; after < 5; turn++) {
+            ASSERT(turn < 100000);
+            send_text(asked, "GET k ALL\r\nGET k ALL\r\n");
+            CHECK(begins(lines(asked, 3), "$5\r\ntoken\r\n$5\r\n"));
+            after += asked->minidb->shard.consensus->count > 2;
+        }
         several_free(&nodes);
     }
 }
@@ -732,7 +752,6 @@ TEST(a_key_that_the_write_does_not_name_counts_too)
 {
     CHECK(crash_leaves(3, "", "SELECT 1\r\nGET k\r\nSELECT 0\r\nMOVE k 1\r\n",
                        "$-1\r\n+OK\r\n:1\r\n"));
-    CHECK(crash_leaves(4, "", "GET k\r\nFLUSHDB\r\n", "$5\r\ntoken\r\n+OK\r\n"));
 }
 
 TEST(a_script_with_many_keys_lets_no_read_fail)

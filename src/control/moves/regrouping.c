@@ -165,6 +165,7 @@ static void take_layout(struct cluster *cluster)
     wait_replicas_regroup(cluster->acks);
     leader_hints_regroup(cluster->hints);
     remote_regroup(cluster->forward);
+    quorum_enter_groups(cluster->quorum);
     for (uint32_t i = 0; i + 1 < consensus->count && !consensus->is_held; i++) {
         campaign(cluster, consensus->replicas[i], i == 0 ? master : 0);
     }

@@ -7,8 +7,8 @@
  * sent behind it is parked meanwhile.
  *
  * A read of all keys that must not be sent again (forward_reads.c) is parked too, and not split,
- * until its former leader has answered or refused it.  So is a request of all keys behind a parked
- * one, until its turn has come.
+ * until its former leader has answered or refused it.  So is a flush that may have been taken.  A
+ * request of all keys behind a parked one waits until its turn has come.
  *
  * In an ordered pipeline all requests but the first are parked.  One that may have been carried out
  * is sent again alone, when its turn has come.  The others go to the coordinator together.
@@ -167,10 +167,13 @@ static void sort_anew(struct forward *forward, struct kept *kept)
     uint32_t id = request.command->id;
     bool spans = (kept->doubts == 0 && request.command->spread == SPREAD_EVERYWHERE) ||
                  id == COMMAND_ID_keys || id == COMMAND_ID_dbsize;
-    kept->is_unplaced =
-        scope == SCOPE_NONE && kept->request.asker.kind == ASKER_CLIENT &&
-        ((!kept->request.is_write && kept->is_exposed) ||
-         (spans && parks(forward, request.conn) && !MUTANT(MUT_SURVEY_PASSES_PARKED)));
+    bool awaits_word = kept->request.is_write
+                           ? kept->doubts > 0 && request.command->spread == SPREAD_EVERYWHERE &&
+                                 !MUTANT(MUT_SPLIT_FLUSH_UNAWAITED)
+                           : kept->is_exposed;
+    kept->is_unplaced = scope == SCOPE_NONE && kept->request.asker.kind == ASKER_CLIENT &&
+                        (awaits_word || (spans && parks(forward, request.conn) &&
+                                         !MUTANT(MUT_SURVEY_PASSES_PARKED)));
     if (kept->is_unplaced) {
         park_behind(forward, request.conn);
         park(forward, kept);
@@ -250,7 +253,7 @@ static void unplaced_end(struct forward *forward, struct kept *kept)
         return;
     }
     struct request request = kept_as_given(forward, kept);
-    route_split_again(forward->dispatch, &request, /* may_be_done= */ false);
+    route_split_again(forward->dispatch, &request, /* may_be_done= */ kept->doubts > 0);
     forward_settle(forward, kept);
 }
 

@@ -362,9 +362,7 @@ static bool has_reason(const struct round *round, const struct query *query)
         bool is_at_all = has_level(query) && step_has_word(&query->steps[0], "ALL");
         return round_may_hurt(round, query->node) || is_overwritten(round, query) ||
                is_cut_short(round, query) || independent_has_strayed(round, query) ||
-               (is_at_all && !round_is_healthy(round)) ||
-               (round->event == EVENT_REGROUP &&
-                (is_at_all || step_is_among(&query->steps[0], " flushall flushdb ")));
+               (is_at_all && !round_is_healthy(round));
     }
     if (query->form == FORM_WATCHED && query->reply.type == '_') {
         /* Of a missing key or a stream, a replica knows nothing from before its start or copy. */

@@ -711,16 +711,65 @@ void group_to_leader(struct quorum *quorum, struct asked_group *group)
     }
 }
 
+/* Nothing follows a read at ALL on its connection, so these need no order. */
+static void inquiry_set_aside(struct quorum *quorum, struct inquiry *inquiry)
+{
+    if (inquiry_doubts_leader(quorum, inquiry) || MUTANT(MUT_SPLIT_FAILS_READS_AT_ALL)) {
+        inquiry_fail(quorum, inquiry);
+    }
+    while (inquiry->first != NULL) {
+        struct level_read *read = inquiry->first;
+        inquiry->first = read->next;
+        read->next = quorum->aside;
+        quorum->aside = read;
+    }
+}
+
 void quorum_leave_groups(struct quorum *quorum)
 {
     for (uint32_t i = 0; i < 4 * quorum->partitions; i++) {
         struct asked_group *group = &quorum->groups[i];
         bool is_all = i % 2 != 0;
         for (struct inquiry *at = group->first; is_all && at != NULL; at = at->next) {
-            inquiry_fail(quorum, at); /* a leader's answer is not what was asked for */
+            inquiry_set_aside(quorum, at); /* a leader's answer is not what was asked for */
         }
         group_to_leader(quorum, group);
         group->answered_index = 0;
+    }
+}
+
+void quorum_enter_groups(struct quorum *quorum)
+{
+    struct shard *shard = quorum->ground.shard;
+    while (quorum->aside != NULL) {
+        struct level_read *read = quorum->aside;
+        struct slice left = slice_make(read->call, read->call_size);
+        struct forward_wire_call call;
+        bool is_call = forward_wire_call_read(&left, &quorum->args, &call);
+        ASSERT(is_call);
+        struct request request = { .command = read->command,
+                                   .argc = call.argc,
+                                   .argv = call.argv,
+                                   .asker = read->asker,
+                                   .level = CONSISTENCY_ALL };
+        uint32_t scope = (read->command->flags & COMMAND_KEYSPACE) != 0
+                             ? SCOPE_NONE
+                             : request_scope(shard, &request);
+        if (scope == SCOPE_NONE) {
+            quorum->stats.failed++;
+            answer_error(
+                &shard->answers, &read->asker, read->command,
+                "NOQUORUM consistency ALL: the keys of the read were split into several groups");
+        } else if (slots_are_full(quorum) || !has_voters(quorum, scope) ||
+                   is_beyond_voters(quorum, &request)) {
+            read_to_leader(quorum, scope, read); /* as in quorum_ask */
+        } else {
+            read_keep(quorum, &request, consensus_replica(shard->consensus, scope)->group,
+                      read->call_size);
+        }
+        quorum->aside = read->next;
+        quorum->bytes -= sizeof(*read) + read->call_size;
+        mem_free(read);
     }
 }
 

@@ -63,8 +63,10 @@ bool quorum_holds(const struct conn *conn, uint32_t partition, bool is_write);
 /* Frames of the CLIENT links.  True: it was for us.  may_count: this node's log takes part in
  * decisions (cluster_has_asked_around). */
 bool quorum_on_frame(struct quorum *quorum, const struct peer_event *event, bool may_count);
-/* The groups are about to be others: reads at QUORUM go to the leaders, those at ALL fail. */
+/* The groups are about to be others: reads at QUORUM go to the leaders, and those at ALL are
+ * set aside.  Once the groups are others, the second function asks for these again. */
 void quorum_leave_groups(struct quorum *quorum);
+void quorum_enter_groups(struct quorum *quorum);
 
 /* Once per iteration, before remote_flush: asks, and answers what can be answered by now. */
 void quorum_flush(struct quorum *quorum, bool may_count);

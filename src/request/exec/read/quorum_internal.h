@@ -99,9 +99,10 @@ struct quorum {
     uint32_t *touched; /* owned: places in `groups` */
     uint32_t touched_count;
 
-    struct handles slots; /* inquiries, which it owns */
-    struct inquiry *open; /* to be asked; in no order */
-    bool is_waiting;      /* for something to be applied */
+    struct handles slots;     /* inquiries, which it owns */
+    struct inquiry *open;     /* to be asked; in no order */
+    struct level_read *aside; /* owned: reads at ALL, only while the groups change */
+    bool is_waiting;          /* for something to be applied */
     uint64_t askings, passes;
     size_t bytes;
 
