@@ -137,6 +137,15 @@ static void enqueue_or_park(struct forward *forward, struct kept *kept)
     }
 }
 
+/* Of a request whose keys have come apart: it can be neither split nor sent again. */
+static bool awaits_former_leader(const struct kept *kept)
+{
+    return kept->request.is_write
+               ? kept->doubts > 0 && kept->request.command->spread == SPREAD_EVERYWHERE &&
+                     !MUTANT(MUT_SPLIT_FLUSH_UNAWAITED)
+               : kept->is_exposed;
+}
+
 static void sort_anew(struct forward *forward, struct kept *kept)
 {
     struct request request = kept_as_given(forward, kept);
@@ -167,13 +176,9 @@ static void sort_anew(struct forward *forward, struct kept *kept)
     uint32_t id = request.command->id;
     bool spans = (kept->doubts == 0 && request.command->spread == SPREAD_EVERYWHERE) ||
                  id == COMMAND_ID_keys || id == COMMAND_ID_dbsize;
-    bool awaits_word = kept->request.is_write
-                           ? kept->doubts > 0 && request.command->spread == SPREAD_EVERYWHERE &&
-                                 !MUTANT(MUT_SPLIT_FLUSH_UNAWAITED)
-                           : kept->is_exposed;
     kept->is_unplaced = scope == SCOPE_NONE && kept->request.asker.kind == ASKER_CLIENT &&
-                        (awaits_word || (spans && parks(forward, request.conn) &&
-                                         !MUTANT(MUT_SURVEY_PASSES_PARKED)));
+                        (awaits_former_leader(kept) || (spans && parks(forward, request.conn) &&
+                                                        !MUTANT(MUT_SURVEY_PASSES_PARKED)));
     if (kept->is_unplaced) {
         park_behind(forward, request.conn);
         park(forward, kept);

@@ -155,9 +155,10 @@ void reads_refresh(struct forward *forward)
 
 bool read_awaits_answer(const struct forward *forward, const struct kept *kept)
 {
-    bool is_open = kept->request.is_write ? kept->doubts > 0 : kept->is_exposed;
-    return kept->is_unplaced && is_open && !forward->needs_review &&
-           forward->now_ms < forward->parked.awaited_ms && !MUTANT(MUT_SPLIT_READ_UNAWAITED);
+    bool is_open =
+        kept->request.is_write ? kept->doubts > 0 : kept->is_exposed && !forward->needs_review;
+    return kept->is_unplaced && is_open && forward->now_ms < forward->parked.awaited_ms &&
+           !MUTANT(MUT_SPLIT_READ_UNAWAITED);
 }
 
 /* A long call leaves the order of its link. */

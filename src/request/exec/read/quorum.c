@@ -755,14 +755,10 @@ void quorum_enter_groups(struct quorum *quorum)
         uint32_t scope = (read->command->flags & COMMAND_KEYSPACE) != 0
                              ? SCOPE_NONE
                              : request_scope(shard, &request);
-        if (scope == SCOPE_NONE) {
+        if (scope == SCOPE_NONE || slots_are_full(quorum) || is_beyond_voters(quorum, &request)) {
             quorum->stats.failed++;
-            answer_error(
-                &shard->answers, &read->asker, read->command,
-                "NOQUORUM consistency ALL: the keys of the read were split into several groups");
-        } else if (slots_are_full(quorum) || !has_voters(quorum, scope) ||
-                   is_beyond_voters(quorum, &request)) {
-            read_to_leader(quorum, scope, read); /* as in quorum_ask */
+            answer_error(&shard->answers, &read->asker, read->command,
+                         "NOQUORUM consistency ALL: the groups changed while the read waited");
         } else {
             read_keep(quorum, &request, consensus_replica(shard->consensus, scope)->group,
                       read->call_size);
