@@ -4,6 +4,7 @@
 #include "several.h"
 
 #include "request/exec/forward/forward.h"
+#include "request/exec/read/quorum.h"
 
 enum { MS = 1000 * 1000 };
 
@@ -176,14 +177,37 @@ TEST(a_read_at_all_outlasts_a_split)
                                              : nodes.outsider;
         CHECK(begins(ASK(asked, "SET", "k", "token"), "+OK"));
         send_text(nodes.first, "CONFIG SET CLUSTER groups 4\r\n");
-        for (uint32_t turn = 0, after = 0; after < 5; turn++) {
+        uint32_t turn = 0;
+        for (uint32_t after = 0; after < 5; turn++) {
             ASSERT(turn < 100000);
             send_text(asked, "GET k ALL\r\nGET k ALL\r\n");
             CHECK(begins(lines(asked, 3), "$5\r\ntoken\r\n$5\r\n"));
             after += asked->minidb->shard.consensus->count > 2;
         }
+        struct quorum_stats stats = quorum_stats(asked->minidb->cluster.quorum);
+        CHECK_EQ(stats.reads - stats.to_leader, 2 * turn); /* All of them were compared. */
         several_free(&nodes);
     }
+}
+
+/* The outsider hears no leader of the new groups, so it cannot know whom to ask. */
+TEST(a_read_at_all_waits_until_its_replicas_are_known)
+{
+    struct several nodes = four(1, "1");
+    struct machine *asked = nodes.outsider;
+    CHECK(begins(ASK(asked, "SET", "k", "token"), "+OK"));
+    send_text(nodes.first, "CONFIG SET CLUSTER groups 4\r\n");
+    for (uint32_t ms = 0; asked->minidb->shard.consensus->count <= 2; ms++) {
+        ASSERT(ms < 100000);
+        wait_ms(&nodes, 1);
+    }
+    cut_off(&nodes, asked);
+    send_text(asked, "GET k ALL\r\n");
+    CHECK(begins(lines(asked, 1), "-NOQUORUM consistency ALL: no leader has named the replicas"));
+    sim_net_heal(nodes.world);
+    wait_ms(&nodes, 10000);
+    CHECK(begins(ASK(asked, "GET", "k", "ALL"), "$5\r\ntoken"));
+    several_free(&nodes);
 }
 
 /* The pipeline comes while its group is frozen.  Each request of all keys becomes a transaction. */

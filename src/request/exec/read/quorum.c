@@ -172,7 +172,6 @@ static void read_keep(struct quorum *quorum, const struct request *request, uint
     inquiry->count++;
     inquiry->bytes += sizeof(*read) + call_size;
     quorum->bytes += sizeof(*read) + call_size;
-    quorum->stats.reads++;
     if (quorum->look_ms == UINT64_MAX) {
         quorum->look_ms = quorum->ground.consensus->now_ms + LOOK_MS;
     }
@@ -206,8 +205,9 @@ enum outcome quorum_ask(struct quorum *quorum, const struct request *request)
     struct conn_seen *seen = conn_seen(conn, replica->first);
     bool follows = !is_all && conn_awaits(conn, seen->asked);
     size_t size = forward_wire_call_size(request->command, request->argc, request->argv);
+    bool may_wait = is_all && !MUTANT(MUT_ALL_SKIPS_UNKNOWN_VOTERS);
     if (follows || size > QUORUM_CALL_BYTES_MAX || quorum->bytes > QUORUM_BYTES_MAX ||
-        slots_are_full(quorum) || !has_voters(quorum, number) ||
+        slots_are_full(quorum) || (!has_voters(quorum, number) && !may_wait) ||
         (is_all && is_beyond_voters(quorum, request))) {
         if (conn_awaits(conn, seen->compared) &&
             !MUTANT(MUT_QUORUM_OVERTAKEN)) { /* they go first */
@@ -219,6 +219,7 @@ enum outcome quorum_ask(struct quorum *quorum, const struct request *request)
     if (is_all) {
         conn_seen(conn, 0)->alone = conn_tickets(conn);
     }
+    quorum->stats.reads++;
     read_keep(quorum, request, number, size);
     return OUTCOME_WAITING;
 }
@@ -320,8 +321,11 @@ bool inquiry_awaits(const struct quorum *quorum, const struct inquiry *inquiry, 
 static uint64_t provider_for(const struct quorum *quorum, const struct inquiry *inquiry,
                              const struct replica *replica)
 {
-    if (inquiry->provider != 0 || quorum_holds_here(quorum, replica)) {
+    if (inquiry->provider != 0 && inquiry_find(inquiry, inquiry->provider) >= 0) {
         return inquiry->provider;
+    }
+    if (quorum_holds_here(quorum, replica)) {
+        return 0;
     }
     uint64_t provider = 0;
     for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
@@ -440,6 +444,8 @@ static void ask_open(struct quorum *quorum)
         left = inquiry->next_open;
         if (inquiry->first == NULL || (inquiry->is_all && !asker_is_next(&inquiry->first->asker))) {
             inquiry_open(quorum, inquiry); /* its connection waits for something before it */
+        } else if (inquiry->is_all && !inquiry->has_config && !has_voters(quorum, inquiry->group)) {
+            inquiry->state = INQUIRY_RESTING; /* The next look may find a leader's hint. */
         } else {
             inquiry_ask(quorum, inquiry, moment);
         }

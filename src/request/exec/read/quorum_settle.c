@@ -543,6 +543,10 @@ void inquiry_reason(const struct quorum *quorum, const struct inquiry *inquiry, 
                        "NOQUORUM no majority of the replicas of partition %u answered the read in "
                        "time, and no leader could be reached",
                        inquiry->partition);
+    } else if (inquiry->config.members_count == 0) {
+        (void)snprintf(text, size,
+                       "NOQUORUM consistency ALL: no leader has named the replicas of partition %u",
+                       inquiry->partition);
     } else if (is_missing) {
         (void)snprintf(text, size,
                        "NOQUORUM consistency ALL: partition %u has replicas that do not answer, or "
