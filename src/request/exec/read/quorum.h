@@ -12,8 +12,8 @@
  *
  * What is at the end of a log may never be committed while nobody leads.  A read that it does not
  * concern is answered all the same (partition/settled.h).  Others go to the leader when a heartbeat
- * has passed and there is one, or fail after `request-timeout`.  At a node without a replica, a read
- * at ALL waits until a leader has named the replicas (leader_hints.h).
+ * has passed and there is one, or fail after `request-timeout`.  At a node without a replica, a
+ * read at ALL waits until a leader has named the replicas (leader_hints.h).
  *
  * In order.  On one connection reads of a partition do not go back, and do not see what was sent
  * behind them: they are answered in their order, what follows a write of its connection goes to the

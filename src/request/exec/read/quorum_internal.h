@@ -10,7 +10,7 @@
  *
  *   OPEN     takes reads in, until the turn ends
  *   ASKED    under way; what is not heard is asked again
- *   RESTING  everybody has answered and it did not do: it is asked anew in a moment
+ *   RESTING  the answers did not do, or no voters are known yet: it is asked anew in a moment
  */
 #pragma once
 
