@@ -263,6 +263,8 @@ enum {
     STOP_TRANSACTIONS_MS_MAX = 1000,
     /* A planned change of Sentinel's master holds clients for so long (switchover.h). */
     SWITCHOVER_MS_MAX = 1000,
+    /* It holds them for so much longer while a slow write is unanswered. */
+    SWITCHOVER_PROLONG_MS_MAX = 1000,
     /* It holds those that are sure to leave for so long.  go-redis gives a request up after 3 s. */
     SWITCHOVER_LINGER_MS_MAX = 2500,
     /* After a longer standstill, clients that have closed are taken to have given up. */

@@ -105,6 +105,40 @@ TEST(no_write_has_run_that_is_unanswered_when_the_master_changes)
     follow_master(BY_FAILOVER, SENTINEL_PORT, "PSUBSCRIBE switch-master +slave\r\n");
 }
 
+/* A PUBLISH waits for a subscriber's node, which hears nothing of the master for so long.  Returns
+ * whether the publisher had its reply when the master changed. */
+static bool is_answered_before_switch(enum handover how, uint32_t slow_ms)
+{
+    struct scene scene = scene_with(4, NULL, NULL);
+    struct machine *master = scene.nodes.leader;
+    struct sim_client *events = client_at(&scene, master, "SUBSCRIBE +switch-master\r\n");
+    struct sim_client *writer = client_at(&scene, master, "SET k 0\r\n");
+    (void)client_at(&scene, scene.nodes.outsider, "SUBSCRIBE news\r\n");
+    forbid_relays(&scene.nodes);
+    sim_net_clog(scene.nodes.world, master->node, scene.nodes.outsider->node,
+                 slow_ms * (uint64_t)MS);
+    say(writer, "PUBLISH news once\r\n");
+    run_ms(&scene, 1);
+    if (how == BY_FAILOVER) {
+        say(master->client, "FAILOVER\r\n");
+    } else {
+        begin_stop(master);
+    }
+    const char *event = hear(&scene, events, SWITCHOVER_MS_MAX + SWITCHOVER_PROLONG_MS_MAX);
+    CHECK(strstr(event, "+switch-master") != NULL);
+    bool is_answered = strcmp(hear(&scene, writer, 0), ":1\r\n") == 0;
+    scene_free(&scene);
+    return is_answered;
+}
+
+TEST(a_slow_write_prolongs_a_handover_but_not_for_ever)
+{
+    for (enum handover how = BY_FAILOVER; how <= BY_STOP; how++) {
+        CHECK(is_answered_before_switch(how, 1200));
+        CHECK(!is_answered_before_switch(how, 4000));
+    }
+}
+
 /* The meta group has no sessions, so its commands cannot be sent again. */
 TEST(a_change_of_users_outlasts_a_handover)
 {

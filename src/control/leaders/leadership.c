@@ -416,6 +416,7 @@ bool leadership_may_stop(struct cluster *cluster)
     }
     leadership->has_stop_met_split |= is_deferred;
     uint64_t most_ms = leadership->has_stop_met_split ? 2 * STOP_WAIT_MS : STOP_WAIT_MS;
+    most_ms += MUTANT(MUT_STOP_CUTS_HANDOVER_SHORT) ? 0 : cluster->switchover.prolonged_ms;
     return (left == 0 && !awaits_master) || now_ms >= leadership->stop_began_ms + most_ms;
 }
 

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mutant.h"
+#include "base/order.h"
 #include "base/text.h"
 #include "config/config.h"
 #include "control/cluster.h"
@@ -96,13 +97,13 @@ bool switchover_on_frame(struct cluster *cluster, const struct peer_event *event
 
 /* ── the clients ─────────────────────────────────────────────────────────────────────────────── */
 
-static bool has_unfinished(struct server *server)
+static bool has_unfinished(struct server *server, bool counts_transactions)
 {
     for (struct conn *conn = NULL; (conn = server_next_conn(server, conn)) != NULL;) {
         const struct conn_info *info = conn_state(conn);
         bool is_writing =
             conn_awaits(conn, info->writing) && (info->waiter == NULL || info->waiter->is_trying);
-        bool is_in_transaction = info->transaction != NULL && !server_is_stopping(server);
+        bool is_in_transaction = counts_transactions && info->transaction != NULL;
         if (barring_may_switch(conn) && info->reply_mode == CONN_REPLY_ON && !conn_is_gone(conn) &&
             (is_writing || is_in_transaction)) {
             return true;
@@ -191,6 +192,7 @@ static void deferred_step(struct cluster *cluster, uint64_t now_ms)
     } else if (leads && !is_regrouping(cluster)) {
         switchover->state = SWITCHOVER_FINISHING;
         switchover->began_ms = now_ms;
+        switchover->prolonged_ms = 0;
         switchover->until_ms = now_ms + REPLIES_MS;
         /* Nothing has held these clients yet. */
         judge_closes(cluster->server, barring_may_switch, CONN_CLOSE_ORDINARY);
@@ -237,10 +239,15 @@ static void finishing_step(struct cluster *cluster, uint64_t now_ms)
         barring_lift(cluster->dispatch, BAR_SWITCHING);
         return;
     }
-    if (has_unfinished(cluster->server) && !MUTANT(MUT_SWITCH_UNFINISHED)) {
+    uint64_t half_ms = switchover->began_ms + SWITCHOVER_MS_MAX / 2;
+    uint64_t most_ms = MUTANT(MUT_SWITCH_LEAVES_SLOW_WRITE) ? 0 : SWITCHOVER_PROLONG_MS_MAX;
+    bool counts_transactions =
+        now_ms + REPLIES_MS < half_ms && !server_is_stopping(cluster->server);
+    if (has_unfinished(cluster->server, counts_transactions) && !MUTANT(MUT_SWITCH_UNFINISHED)) {
         switchover->until_ms = now_ms + REPLIES_MS;
     }
-    if (now_ms < switchover->until_ms && now_ms < switchover->began_ms + SWITCHOVER_MS_MAX / 2) {
+    switchover->prolonged_ms = now_ms > half_ms ? min_u64(now_ms - half_ms, most_ms) : 0;
+    if (now_ms < switchover->until_ms && now_ms < half_ms + most_ms) {
         return;
     }
     /* Whoever has closed by now has not done so because of the event. */
@@ -272,7 +279,7 @@ void switchover_step(struct cluster *cluster)
         return;
     }
     tell_master(cluster);
-    bool is_overdue = now_ms >= switchover->began_ms + SWITCHOVER_MS_MAX;
+    bool is_overdue = now_ms >= switchover->began_ms + SWITCHOVER_MS_MAX + switchover->prolonged_ms;
     switch (switchover->state) {
     case SWITCHOVER_NONE:
         break;

@@ -10,7 +10,9 @@
  *   announced      the nodes publish the event, and clients close
  *
  * Then it drops the writes of those that have closed, and serves the others.  All of that takes at
- * most SWITCHOVER_MS_MAX.  A busy client may need longer to act on the event, so one state follows:
+ * most SWITCHOVER_MS_MAX, of which transactions get half.  A write that is still unanswered then
+ * prolongs it, by SWITCHOVER_PROLONG_MS_MAX at most: it may wait for a group that is moving too.
+ * A busy client may need longer to act on the event, so one state follows:
  *
  *   lingering      only the writes of libraries that are known to leave go on waiting
  *
@@ -48,6 +50,8 @@ struct switchover {
     /* This node is to take over. */
     uint64_t target;
     uint64_t began_ms;
+    /* Slow writes have added so much time to FINISHING. */
+    uint64_t prolonged_ms;
     /* The states FINISHING and ANNOUNCED end at this time, unless work is still under way. */
     uint64_t until_ms;
     /* The next step is due at this time. */
