@@ -263,7 +263,7 @@ enum {
     STOP_TRANSACTIONS_MS_MAX = 1000,
     /* A planned change of Sentinel's master holds clients for so long (switchover.h). */
     SWITCHOVER_MS_MAX = 1000,
-    /* It holds them for so much longer while a slow write is unanswered. */
+    /* It holds them for up to so much longer while a slow write is unanswered. */
     SWITCHOVER_PROLONG_MS_MAX = 1000,
     /* It holds those that are sure to leave for so long.  go-redis gives a request up after 3 s. */
     SWITCHOVER_LINGER_MS_MAX = 2500,

@@ -152,7 +152,8 @@ static bool awaits_claims(struct node *node, uint64_t waited_ms)
         node->stop.busy_ms = waited_ms;
     }
     uint64_t more_ms = another_stops(&node->cluster) ? STOP_LOOK_MS : STOP_CLAIMS_MS;
-    return waited_ms < node->stop.busy_ms + more_ms && waited_ms < STOP_JOBS_MS_MAX;
+    return waited_ms < node->stop.busy_ms + more_ms &&
+           waited_ms < STOP_JOBS_MS_MAX + node->cluster.switchover.prolonged_ms;
 }
 
 static bool awaits_transactions(struct node *node, uint64_t waited_ms)
@@ -223,12 +224,13 @@ bool stop_is_complete(struct node *node)
         server_flush(node->server);
     }
     if (waited_ms < STOP_WAIT_MS) {
+        uint64_t readers_ms = STOP_READERS_MS + node->cluster.switchover.prolonged_ms;
         return !may_be_needed(node, waited_ms) && is_free && !server_has_gaps(node->server) &&
                !block_has_waiters(node->dispatch.block) && redeliver_may_stop(&node->dispatch) &&
                changes_may_stop(node->dispatch.changes) && node->dispatch.file_waiters == NULL &&
                node->dispatch.file_answers == NULL &&
-               (waited_ms < STOP_READERS_MS ? server_stats(node->server)->clients
-                                            : server_unanswered_writers(node->server)) == 0;
+               (waited_ms < readers_ms ? server_stats(node->server)->clients
+                                       : server_unanswered_writers(node->server)) == 0;
     }
     uint32_t writers = server_unanswered_writers(node->server);
     if (writers > 0) {

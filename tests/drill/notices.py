@@ -20,7 +20,7 @@ CHECKS = {"cache": ("wrong", "GET does not return the last SET"),
 SENDERS = {"worker": "producer", "subscriber": "publisher"}
 # A subscription at the new master may wait for a silent node, but no longer than this.
 MOVE_US = 5_000_000
-# A handover waits half a second for open transactions, and takes SWITCHOVER_MS_MAX in all.
+# A handover waits half a second for open transactions, and usually a second in all.
 HANDOVER_US = 1_000_000
 # A lock of BullMQ lasts ten seconds (loads.mjs).  This is that time without its two edges.
 LOCK_US = range(500_000, 9_000_000)

@@ -105,18 +105,22 @@ TEST(no_write_has_run_that_is_unanswered_when_the_master_changes)
     follow_master(BY_FAILOVER, SENTINEL_PORT, "PSUBSCRIBE switch-master +slave\r\n");
 }
 
-/* A PUBLISH waits for a subscriber's node, which hears nothing of the master for so long.  Returns
- * whether the publisher had its reply when the master changed. */
-static bool is_answered_before_switch(enum handover how, uint32_t slow_ms)
+static bool hears_switch(struct scene *scene, struct sim_client *events)
+{
+    return strstr(hear(scene, events, 1), "+switch-master") != NULL;
+}
+
+/* A PUBLISH needs the answer of a subscriber's node.  Each way to and from that node takes so long.
+ * Returns whether the publisher has its reply at the event. */
+static bool is_answered_before_switch(enum handover how, uint64_t way_ms)
 {
     struct scene scene = scene_with(4, NULL, NULL);
-    struct machine *master = scene.nodes.leader;
+    struct machine *master = scene.nodes.leader, *far = scene.nodes.outsider;
     struct sim_client *events = client_at(&scene, master, "SUBSCRIBE +switch-master\r\n");
-    struct sim_client *writer = client_at(&scene, master, "SET k 0\r\n");
-    (void)client_at(&scene, scene.nodes.outsider, "SUBSCRIBE news\r\n");
+    struct sim_client *writer = client_at(&scene, master, "GET k\r\n");
+    (void)client_at(&scene, far, "SUBSCRIBE news\r\n");
     forbid_relays(&scene.nodes);
-    sim_net_clog(scene.nodes.world, master->node, scene.nodes.outsider->node,
-                 slow_ms * (uint64_t)MS);
+    sim_net_clog(scene.nodes.world, master->node, far->node, way_ms * MS);
     say(writer, "PUBLISH news once\r\n");
     run_ms(&scene, 1);
     if (how == BY_FAILOVER) {
@@ -124,8 +128,13 @@ static bool is_answered_before_switch(enum handover how, uint32_t slow_ms)
     } else {
         begin_stop(master);
     }
-    const char *event = hear(&scene, events, SWITCHOVER_MS_MAX + SWITCHOVER_PROLONG_MS_MAX);
-    CHECK(strstr(event, "+switch-master") != NULL);
+    uint32_t ms = 0;
+    for (; ms < 10000 && !hears_switch(&scene, events); ms++) {
+        if (ms == way_ms - 10) {
+            sim_net_clog(scene.nodes.world, far->node, master->node, way_ms * MS);
+        }
+    }
+    CHECK(ms < SWITCHOVER_MS_MAX + SWITCHOVER_PROLONG_MS_MAX);
     bool is_answered = strcmp(hear(&scene, writer, 0), ":1\r\n") == 0;
     scene_free(&scene);
     return is_answered;
@@ -134,8 +143,28 @@ static bool is_answered_before_switch(enum handover how, uint32_t slow_ms)
 TEST(a_slow_write_prolongs_a_handover_but_not_for_ever)
 {
     for (enum handover how = BY_FAILOVER; how <= BY_STOP; how++) {
-        CHECK(is_answered_before_switch(how, 1200));
+        CHECK(is_answered_before_switch(how, 350));
         CHECK(!is_answered_before_switch(how, 4000));
+    }
+}
+
+/* Nothing holds the writes of a connection that watches a key, or of a file that is piped in. */
+TEST(a_client_that_is_not_held_does_not_prolong_a_handover)
+{
+    for (uint32_t watches = 0; watches < 2; watches++) {
+        struct scene scene = scene_with(3, NULL, NULL);
+        struct machine *master = scene.nodes.leader;
+        struct sim_client *events = client_at(&scene, master, "SUBSCRIBE +switch-master\r\n");
+        struct sim_client *writer = client_at(&scene, master, watches ? "WATCH w\r\n" : "PING\r\n");
+        sim_world_options(scene.nodes.world)->disk_mean_ns = 10 * (uint64_t)MS;
+        say(writer, "INCR k\r\nINCR k\r\n");
+        say(master->client, "FAILOVER\r\n");
+        uint32_t ms = 0;
+        for (; ms < 10000 && !hears_switch(&scene, events); ms++) {
+            say(writer, "INCR k\r\n");
+        }
+        CHECK(ms >= SWITCHOVER_MS_MAX / 3 && ms < SWITCHOVER_MS_MAX);
+        scene_free(&scene);
     }
 }
 

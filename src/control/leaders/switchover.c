@@ -24,6 +24,8 @@ enum {
     CLOSING_MS = 500,
     /* A handover that has been deferred for so long is forgotten. */
     DEFERRED_MS_MAX = 5000,
+    /* A stop that has met a handover is through its stages by then. */
+    REMEMBERED_MS = 5000,
     TELL_MS = 1000,
     HEARD_MS = 3 * TELL_MS,
 };
@@ -97,15 +99,24 @@ bool switchover_on_frame(struct cluster *cluster, const struct peer_event *event
 
 /* ── the clients ─────────────────────────────────────────────────────────────────────────────── */
 
-static bool has_unfinished(struct server *server, bool counts_transactions)
+/* When it is late, only the writes of held connections count.  Others could begin ever new ones. */
+static bool is_unfinished(const struct server *server, const struct conn *conn, bool is_late)
+{
+    const struct conn_info *info = conn_state(conn);
+    bool is_writing =
+        conn_awaits(conn, info->writing) && (info->waiter == NULL || info->waiter->is_trying);
+    if (is_late) {
+        bool is_held = conn_expects_replies(conn) && info->transaction == NULL;
+        return is_writing && (is_held || MUTANT(MUT_SWITCH_AWAITS_UNHELD));
+    }
+    return is_writing || (info->transaction != NULL && !server_is_stopping(server));
+}
+
+static bool has_unfinished(struct server *server, bool is_late)
 {
     for (struct conn *conn = NULL; (conn = server_next_conn(server, conn)) != NULL;) {
-        const struct conn_info *info = conn_state(conn);
-        bool is_writing =
-            conn_awaits(conn, info->writing) && (info->waiter == NULL || info->waiter->is_trying);
-        bool is_in_transaction = counts_transactions && info->transaction != NULL;
-        if (barring_may_switch(conn) && info->reply_mode == CONN_REPLY_ON && !conn_is_gone(conn) &&
-            (is_writing || is_in_transaction)) {
+        if (barring_may_switch(conn) && conn_state(conn)->reply_mode == CONN_REPLY_ON &&
+            !conn_is_gone(conn) && is_unfinished(server, conn, is_late)) {
             return true;
         }
     }
@@ -241,9 +252,8 @@ static void finishing_step(struct cluster *cluster, uint64_t now_ms)
     }
     uint64_t half_ms = switchover->began_ms + SWITCHOVER_MS_MAX / 2;
     uint64_t most_ms = MUTANT(MUT_SWITCH_LEAVES_SLOW_WRITE) ? 0 : SWITCHOVER_PROLONG_MS_MAX;
-    bool counts_transactions =
-        now_ms + REPLIES_MS < half_ms && !server_is_stopping(cluster->server);
-    if (has_unfinished(cluster->server, counts_transactions) && !MUTANT(MUT_SWITCH_UNFINISHED)) {
+    bool is_late = now_ms + REPLIES_MS >= half_ms;
+    if (has_unfinished(cluster->server, is_late) && !MUTANT(MUT_SWITCH_UNFINISHED)) {
         switchover->until_ms = now_ms + REPLIES_MS;
     }
     switchover->prolonged_ms = now_ms > half_ms ? min_u64(now_ms - half_ms, most_ms) : 0;
@@ -282,6 +292,9 @@ void switchover_step(struct cluster *cluster)
     bool is_overdue = now_ms >= switchover->began_ms + SWITCHOVER_MS_MAX + switchover->prolonged_ms;
     switch (switchover->state) {
     case SWITCHOVER_NONE:
+        if (now_ms >= switchover->began_ms + REMEMBERED_MS) {
+            switchover->prolonged_ms = 0;
+        }
         break;
     case SWITCHOVER_DEFERRED:
         deferred_step(cluster, now_ms);

@@ -50,7 +50,7 @@ struct switchover {
     /* This node is to take over. */
     uint64_t target;
     uint64_t began_ms;
-    /* Slow writes have added so much time to FINISHING. */
+    /* Slow writes have added so much time to FINISHING.  A stop adds it to its own limits. */
     uint64_t prolonged_ms;
     /* The states FINISHING and ANNOUNCED end at this time, unless work is still under way. */
     uint64_t until_ms;
