@@ -148,6 +148,21 @@ TEST(a_slow_write_prolongs_a_handover_but_not_for_ever)
     }
 }
 
+/* The next transaction of a shared connection has begun, and can only queue its commands. */
+TEST(a_slow_exec_prolongs_a_handover_although_a_multi_follows)
+{
+    struct scene scene = scene_with(3, "chaos", "yes");
+    struct machine *master = scene.nodes.leader;
+    (void)listener_at(&scene, PORT);
+    struct sim_client *writer = client_at(&scene, master, "GET k\r\n");
+    (void)client_at(&scene, master, "FAULT DISK DELAY 1200 ON ALL\r\n");
+    (void)call(&scene, writer, "MULTI\r\nINCR k\r\nEXEC\r\nMULTI\r\n");
+    CHECK(begins(call(&scene, master->client, "FAILOVER\r\n"), "+OK"));
+    run_ms(&scene, SWITCHOVER_MS_MAX * 3 / 4);
+    CHECK_EQ(master->minidb->cluster.switchover.state, SWITCHOVER_FINISHING);
+    scene_free(&scene);
+}
+
 /* Nothing holds the writes of a connection that watches a key, or of a file that is piped in. */
 TEST(a_client_that_is_not_held_does_not_prolong_a_handover)
 {

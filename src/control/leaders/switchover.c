@@ -10,6 +10,7 @@
 #include "config/config.h"
 #include "control/cluster.h"
 #include "network/peer/peers.h"
+#include "network/server/transaction.h"
 #include "replication/consensus.h"
 #include "request/common/dispatch.h"
 #include "request/front/barring.h"
@@ -106,7 +107,8 @@ static bool is_unfinished(const struct server *server, const struct conn *conn, 
     bool is_writing =
         conn_awaits(conn, info->writing) && (info->waiter == NULL || info->waiter->is_trying);
     if (is_late) {
-        bool is_held = conn_expects_replies(conn) && info->transaction == NULL;
+        bool only_watches = info->transaction != NULL && !transaction_is_open(info);
+        bool is_held = conn_expects_replies(conn) && !only_watches;
         return is_writing && (is_held || MUTANT(MUT_SWITCH_AWAITS_UNHELD));
     }
     return is_writing || (info->transaction != NULL && !server_is_stopping(server));

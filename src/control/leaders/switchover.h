@@ -10,8 +10,10 @@
  *   announced      the nodes publish the event, and clients close
  *
  * Then it drops the writes of those that have closed, and serves the others.  All of that takes at
- * most SWITCHOVER_MS_MAX, of which transactions get half.  A write that is still unanswered then
- * prolongs it, by SWITCHOVER_PROLONG_MS_MAX at most: it may wait for a group that is moving too.
+ * most SWITCHOVER_MS_MAX, of which transactions get half.  A write may need longer, because it
+ * waits for another group that is moving.  If its connection is held, it prolongs the first state,
+ * by SWITCHOVER_PROLONG_MS_MAX at most.
+ *
  * A busy client may need longer to act on the event, so one state follows:
  *
  *   lingering      only the writes of libraries that are known to leave go on waiting
