@@ -27,6 +27,8 @@ ROWS = {
     "20 × (SET, PUBLISH)": (20, ["SET k# v", "PUBLISH news k#"]),
     "20 × (SET, script)": (20, ["SET k# 1", "EVAL \"return redis.call('INCR', KEYS[1])\" 1 k#"]),
     "20 × (SET, MULTI)": (20, ["SET k# 1", "MULTI", "INCR k#", "INCR n#", "EXEC"]),
+    "20 × (MGET, SET)": (20, ["MGET k# n#", "SET k# v"]),
+    "20 × (SCAN, SET)": (20, ["SCAN 0", "SET k# v"]),
     "20 × (SET, TIME)": (20, ["SET k# v", "TIME"]),
     "20 × (SET, WAIT 1)": (20, ["SET k# v", "WAIT 1 0"]),
     "20 × (LPUSH, BRPOP)": (20, ["LPUSH q# v", "BRPOP q# 0"]),
