@@ -9,7 +9,7 @@
  * Times.  In a cluster of n each node pings one other every PROBE_MS, so each is pinged by all
  * others within (n - 1) * PROBE_MS and by somebody much sooner.  A process that was killed is
  * suspected PROBE_MS after such a ping and dead SUSPECT_MIN_MS after the first suspicion, when
- * enough others agree: with two to seven nodes within two seconds (PERFORMANCE.md has the
+ * enough others agree: with two to seven nodes usually within two seconds (PERFORMANCE.md has the
  * measurements).  A process that gets no processor for less than that is not called dead.
  */
 #pragma once
