@@ -126,12 +126,19 @@ static struct asker any_of_connection(struct asker asker)
     return asker;
 }
 
+static void filter_set(struct tracer *tracer, struct asker asker)
+{
+    uint64_t bit = trace_bit(&asker);
+    tracer->filter[bit / 64] |= UINT64_C(1) << bit % 64;
+}
+
 static void filter_add(struct tracer *tracer, const struct trace *trace)
 {
-    struct asker any = any_of_connection(trace->asker);
-    uint64_t bit = trace_bit(&trace->asker), any_bit = trace_bit(&any);
-    tracer->filter[bit / 64] |= UINT64_C(1) << bit % 64;
-    tracer->filter[any_bit / 64] |= UINT64_C(1) << any_bit % 64;
+    filter_set(tracer, trace->asker);
+    filter_set(tracer, any_of_connection(trace->asker));
+    if (trace->alias.kind == ASKER_REMOTE) {
+        filter_set(tracer, trace->alias);
+    }
 }
 
 struct trace *trace_begin(struct tracer *tracer, const struct traced_request *request)
@@ -152,6 +159,7 @@ struct trace *trace_begin(struct tracer *tracer, const struct traced_request *re
     struct trace *trace = &tracer->traces[tracer->count++];
     *trace = (struct trace){
         .asker = request->asker,
+        .command = command,
         .is_write = (command->flags & COMMAND_WRITE) != 0 || command->id == COMMAND_ID_exec,
         .since_ns = request->turn_ns,
         .weight = weight,
@@ -188,6 +196,27 @@ static bool is_same(const struct asker *a, const struct asker *b)
                : a->remote.link == b->remote.link && a->remote.request == b->remote.request;
 }
 
+static bool is_alias(const struct trace *trace, const struct asker *asker)
+{
+    return asker->kind == ASKER_REMOTE && is_same(&trace->alias, asker);
+}
+
+static bool awaits(const struct trace *trace, const struct asker *asker)
+{
+    return !trace->is_answered && (is_same(&trace->asker, asker) || is_alias(trace, asker));
+}
+
+void trace_alias_found(struct tracer *tracer, const struct asker *asker, struct asker alias)
+{
+    for (uint32_t i = 0; i < tracer->count; i++) {
+        struct trace *trace = &tracer->traces[i];
+        if (awaits(trace, asker)) {
+            trace->alias = alias;
+            filter_set(tracer, alias);
+        }
+    }
+}
+
 void trace_enter_found(struct tracer *tracer, const struct asker *asker, enum request_part part)
 {
     struct asker whole = *asker;
@@ -198,8 +227,8 @@ void trace_enter_found(struct tracer *tracer, const struct asker *asker, enum re
         struct trace *trace = &tracer->traces[i];
         bool is_away =
             trace->part == PART_FORWARD; /* what runs here is only its reply, or a part */
-        if (!trace->is_answered && is_same(&trace->asker, &whole) && trace->part != part &&
-            (!is_away || part == PART_QUEUE) && (part != PART_RUN || asker->kind != ASKER_PART)) {
+        if (awaits(trace, &whole) && trace->part != part && (!is_away || part == PART_QUEUE) &&
+            (part != PART_RUN || asker->kind != ASKER_PART)) {
             part_enter(trace, part, io_clock_ns(tracer->io));
         }
     }
@@ -209,7 +238,7 @@ void trace_note_run(struct tracer *tracer, const struct asker *asker, uint64_t t
 {
     for (uint32_t i = 0; i < tracer->count; i++) {
         struct trace *trace = &tracer->traces[i];
-        if (!trace->is_answered && is_same(&trace->asker, asker)) {
+        if (awaits(trace, asker)) {
             trace->parts_ns[PART_RUN] += took_ns;
             trace->since_ns += took_ns;
         }
@@ -225,10 +254,10 @@ void trace_answered_found(struct tracer *tracer, const struct asker *asker)
     bool is_last = asker->kind == ASKER_CLIENT && conn_owed(asker->client.conn) == 1;
     for (uint32_t i = 0; i < tracer->count; i++) {
         struct trace *trace = &tracer->traces[i];
-        if (!trace->is_answered && is_same(&trace->asker, asker)) {
+        if (awaits(trace, asker)) {
             part_enter(trace, PART_QUEUE, io_clock_ns(tracer->io));
-            trace->is_answered = true;
-            trace->is_free = asker->kind == ASKER_REMOTE;
+            trace->is_answered = !is_alias(trace, asker); /* Its answer is still to be passed on. */
+            trace->is_free = trace->is_answered && asker->kind == ASKER_REMOTE;
         }
         trace->is_free |= is_last && trace->asker.kind == ASKER_CLIENT &&
                           trace->asker.client.conn == asker->client.conn;
@@ -265,11 +294,14 @@ static void slowlog_tell(struct slowlog *log, struct trace *trace)
     if (entry->args == NULL || !slowlog_wants(log, entry->usec)) {
         return;
     }
-    struct slowlog_entry *same = slowlog_find(log, entry, trace->slowlog_id, SLOWLOG_SEARCHED);
+    struct slowlog_entry *same =
+        slowlog_find(log, entry, trace->command->name, trace->slowlog_id, SLOWLOG_SEARCHED);
     if (same != NULL) {
-        same->usec = entry->usec;
-        same->is_traced = true;
-        memcpy(same->parts_us, entry->parts_us, sizeof(same->parts_us));
+        struct slowlog_entry ran = *same;
+        *same = *entry;
+        same->id = ran.id;
+        same->groups = ran.groups;
+        entry->args = ran.args;
     } else if (log->slower_than_us > 0) {
         slowlog_put(log, entry);
         entry->args = NULL;

@@ -7,6 +7,7 @@
  * bit in `filter` at each place that calls trace_enter.
  *
  *   trace_pick, trace_begin, trace_dispatched    around the dispatch of a request
+ *   trace_alias                                  the node asks itself for it, under another asker
  *   trace_enter                                  it begins to wait for something else
  *   trace_logged, trace_durable                  this node's log has it; its disk has it
  *   trace_answered                               the reply is written
@@ -33,6 +34,8 @@ struct sampler {
 
 struct trace {
     struct asker asker;
+    struct asker alias; /* ASKER_REMOTE: under this one it runs on this node */
+    const struct command *command;
     uint64_t tickets; /* a client's reply leaves when all answers below this one have */
     bool is_answered, is_write;
     bool is_free; /* nothing holds its reply back: it leaves in this iteration */
@@ -107,6 +110,16 @@ static inline bool trace_may_be(const struct tracer *tracer, const struct asker 
            (UNLIKELY(trace_filter_has(tracer, asker)) || asker->kind == ASKER_PART);
 }
 
+void trace_alias_found(struct tracer *tracer, const struct asker *asker, struct asker alias);
+/* From now on, what happens to `alias` happens to the asker's request.  Returns `alias`. */
+static inline struct asker trace_alias(struct tracer *tracer, const struct asker *asker,
+                                       struct asker alias)
+{
+    if (trace_may_be(tracer, asker)) {
+        trace_alias_found(tracer, asker, alias);
+    }
+    return alias;
+}
 void trace_enter_found(struct tracer *tracer, const struct asker *asker, enum request_part part);
 /* Of a command that was split, the part that came last counts. */
 static inline void trace_enter(struct tracer *tracer, const struct asker *asker,

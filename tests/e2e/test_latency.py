@@ -93,6 +93,42 @@ class Parts(harness.TestCase):
         self.assert_waited(slow(self.leader, "INCR"), "disk")
 
 
+class AskedOfItself(harness.TestCase):
+    """Without a lease, a leader keeps its own clients' requests as if it forwarded them."""
+
+    @classmethod
+    def setUpClass(cls):
+        cls.nodes = cls.enterClassContext(cluster.Cluster(
+            3, "--partitions", "16", "--chaos", "yes", "--strong-reads", "readindex",
+            "--slowlog-log-slower-than", "1"))
+        cls.leader = cls.nodes.leader_of("k")
+        cls.leader.command("SADD", "k", *range(50_000))
+
+    def test_a_slow_read_counts_as_its_run_and_has_one_entry(self):
+        for *words, name in (("SORT", "k", "LIMIT", "0", "1", "sort_ro"),
+                             ("SINTERCARD", "2", "k", "k", "sintercard")):
+            self.leader.command("CONFIG", "RESETSTAT")
+            self.leader.command(*words)
+            counted = re.search(rf"cmdstat_{name}:calls=1,usec=(\d+)",
+                                self.leader.command("INFO", "commandstats"))
+            self.assertGreater(slow(self.leader, words[0])["run"], int(counted[1]) // 2)
+            (logged,) = [one for one in self.leader.command("SLOWLOG", "GET", -1)
+                         if one[3][1:] == words[1:]]
+            self.assertEqual((logged[3], logged[4].split(":")[0]), (words, self.leader.host))
+
+    def test_a_write_behind_such_a_read_waits_for_the_disk(self):
+        for node in self.nodes.nodes:
+            node.command("FAULT", "DISK", "DELAY", DELAY_MS, "FOR", "1h")
+            self.addCleanup(node.command, "FAULT", "CLEAR")
+
+        def shows_the_disk():   # Only one request of a pipeline is traced, chosen at random.
+            with wire.Client(self.leader.port) as client:
+                client.send(wire.encode("SINTERCARD", 1, "none") + wire.encode("INCR", "n"))
+                self.assertEqual((client.reply(), client.reply() > 0), (0, True))
+            return (slow(self.leader, "INCR")["disk"] or 0) >= DELAY_MS * 1000 // 2
+        cluster.await_true("a write waits for the disk", shows_the_disk)
+
+
 class Lone(harness.TestCase):
     def setUp(self):
         self.server = self.enterContext(harness.Server("--metrics-port", str(harness.free_port())))

@@ -80,17 +80,18 @@ void slowlog_add(struct slowlog *log, const struct slowlog_record *record)
     slowlog_put(log, &entry);
 }
 
-static bool args_equal(const struct slowlog_args *a, const struct slowlog_args *b)
+static bool args_equal(const struct slowlog_args *a, const struct slowlog_args *b, const char *name)
 {
     bool is_equal = a->argc == b->argc;
     for (uint32_t i = 0; is_equal && i < a->argc; i++) {
-        is_equal = slice_equal(a->argv[i], b->argv[i]);
+        is_equal =
+            slice_equal(a->argv[i], b->argv[i]) || (i == 0 && slice_equal_nocase(a->argv[0], name));
     }
     return is_equal;
 }
 
 struct slowlog_entry *slowlog_find(struct slowlog *log, const struct slowlog_entry *like,
-                                   uint64_t first_id, uint32_t searched)
+                                   const char *name, uint64_t first_id, uint32_t searched)
 {
     uint64_t newer = log->next_id - first_id;
     uint32_t count = log->count < searched ? log->count : searched;
@@ -98,7 +99,7 @@ struct slowlog_entry *slowlog_find(struct slowlog *log, const struct slowlog_ent
         struct slowlog_entry *entry =
             &log->ring[(log->first + log->count - 1 - age) % log->capacity];
         bool is_its = entry->address[0] == '\0' || strcmp(entry->address, like->address) == 0;
-        if (!entry->is_traced && is_its && args_equal(entry->args, like->args)) {
+        if (!entry->is_traced && is_its && args_equal(entry->args, like->args, name)) {
             return entry;
         }
     }

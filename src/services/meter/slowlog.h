@@ -64,9 +64,10 @@ void slowlog_add(struct slowlog *log, const struct slowlog_record *record);
 void slowlog_put(struct slowlog *log, const struct slowlog_entry *entry);
 void slowlog_entry_name(struct slowlog_entry *entry, const char *address, struct slice client_name);
 /* The oldest entry from `first_id` on that is not traced and has the same client and arguments,
- * among the newest `searched`; NULL: there is none. */
+ * among the newest `searched`; NULL: there is none.  It may also have the command's `name` instead
+ * of the word that the client has sent. */
 struct slowlog_entry *slowlog_find(struct slowlog *log, const struct slowlog_entry *like,
-                                   uint64_t first_id, uint32_t searched);
+                                   const char *name, uint64_t first_id, uint32_t searched);
 void slowlog_reset(struct slowlog *log);
 /* CONFIG SET slowlog-max-len; drops the oldest that no longer fit. */
 void slowlog_resize(struct slowlog *log, uint32_t length_max);

@@ -10,9 +10,8 @@
  * What is answered leaves the queue, wherever it stands.  When leader, term or link change, the
  * cursor goes back to the first: all is sent again, in the old order.  That is safe because a write
  * that was taken twice is applied once, and a read that might see later writes is judged
- * (forward_reads.c).  A refusal puts the cursor back to the refused request; as
- * the receiver refuses all behind it as well, until it sees one marked as renewed, order is kept
- * here, too.
+ * (forward_reads.c).  A refusal puts the cursor back to the refused request; as the receiver
+ * refuses all behind it as well, until it sees one marked as renewed, order is kept here, too.
  *
  * In the meta group's queue the cursor never goes back over what may have been taken.  Such a
  * request waits for the node that it was sent to, even if another leads by now, and gets UNKNOWN
@@ -778,7 +777,8 @@ static bool route_send_frame(struct forward *forward, struct route *route)
 static void own_begin(struct forward *forward, struct kept *kept, struct request *request)
 {
     kept_begin(forward, kept);
-    request->asker = asker_remote(0, kept->id, request->scope);
+    request->asker = trace_alias(forward->answers->tracer, &kept->request.asker,
+                                 asker_remote(0, kept->id, request->scope));
     request->term = kept->group->term;
     request->origin = kept_origin(forward, kept);
 }
