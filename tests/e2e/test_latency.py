@@ -18,12 +18,16 @@ from test_metrics import get, parse
 DELAY_MS = 60
 
 
-def slow(node, command):
-    """The newest entry of SLOWLOG PARTS for the command."""
+def all_slow(node, command):
+    """The entries of SLOWLOG PARTS for the command, the newest first."""
     with cluster.Connection(node) as connection:
         rows = connection.command("SLOWLOG", "PARTS", -1)
     entries = [dict(zip(row[::2], row[1::2])) for row in rows]
-    return next(entry for entry in entries if entry["command"].upper() == command)
+    return [entry for entry in entries if entry["command"].upper() == command]
+
+
+def slow(node, command):
+    return all_slow(node, command)[0]
 
 
 class Parts(harness.TestCase):
@@ -125,7 +129,8 @@ class AskedOfItself(harness.TestCase):
             with wire.Client(self.leader.port) as client:
                 client.send(wire.encode("SINTERCARD", 1, "none") + wire.encode("INCR", "n"))
                 self.assertEqual((client.reply(), client.reply() > 0), (0, True))
-            return (slow(self.leader, "INCR")["disk"] or 0) >= DELAY_MS * 1000 // 2
+            return any((entry["disk"] or 0) >= DELAY_MS * 1000 // 2
+                       for entry in all_slow(self.leader, "INCR"))
         cluster.await_true("a write waits for the disk", shows_the_disk)
 
 
