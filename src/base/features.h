@@ -28,8 +28,9 @@ enum {
     VERSION_0_5 = 5,
     VERSION_0_6 = 6,
     VERSION_0_7 = 7,
+    VERSION_0_8 = 8,
     VERSION_OLDEST = VERSION_0_2, /* that this program runs at */
-    VERSION_NEWEST = VERSION_0_7,
+    VERSION_NEWEST = VERSION_0_8,
     VERSION_ALL_REQUESTS = VERSION_0_6, /* from here on no command or option is refused as new */
     VERSION_MAX = 127,                  /* what an entry of the log has room for */
 };
