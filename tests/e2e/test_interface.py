@@ -70,6 +70,7 @@ class Interface(harness.TestCase):
                 "replies": lambda part: part["NODES"]["data"][0].pop("zone"),
                 "exits": lambda part: part.update({"minidb --nosuch": 1}),
                 "feed": lambda part: part["commit"]["changes"][0].pop("db"),
+                "doctor": lambda part: part["checks"].remove("zones"),
                 "cluster": lambda part: part["no majority"].update(later="ERR")}
         self.assertEqual(gone.keys(), self.was.keys())
         for part, take_away in gone.items():

@@ -88,11 +88,13 @@ class DirectoryCase(harness.TestCase):
             node.wait_serving()
         nodes.wait_settled()
 
-    def repeat(self, port: int, sessions: list) -> None:
+    def repeat(self, port: int, was: dict) -> None:
         """Writes that had been answered, sent again: the same answers, and nothing happens."""
-        for request, answer in sessions:
+        for request, answer in was["sessions"]:
             found = released.ask_json(port, request)
             self.assertEqual((found["success"], found.get("data")), (True, answer), request)
+        for request, error in was.get("failures", []):
+            self.assertEqual(released.ask_json(port, request).get("error"), error, request)
 
 
 class Lone(DirectoryCase):
@@ -110,7 +112,7 @@ class Lone(DirectoryCase):
                 pairs = [text.decode() for text in settings]
                 self.assertEqual(dict(zip(pairs[::2], pairs[1::2])), was["settings"])
                 self.check_catalog(server.port, was)
-                self.repeat(server.port, was["sessions"])
+                self.repeat(server.port, was)
                 self.assertEqual(released.read_keys(client), was["keys"])
                 self.assertEqual(client.call("SET", "new", "value"), b"OK")
                 # A long log starts a snapshot by itself, and SAVE is refused during that.
@@ -153,7 +155,7 @@ class Cluster(DirectoryCase):
         settings += nodes[1].command("CONFIG", "GET", "notify-keyspace-events")
         self.assertLessEqual(was["settings"].items(), dict(zip(settings[::2],
                                                                settings[1::2])).items())
-        self.repeat(nodes[-1].port, was["sessions"])
+        self.repeat(nodes[-1].port, was)
         for node in nodes.nodes:
             self.check_catalog(node.port, was)
             with wire.Client(node.port) as client:
@@ -204,7 +206,10 @@ class ClusterOfTheThird(Cluster):
             self.assertEqual([released.shown(job) for job in jobs], was["jobs"])
 
     def test_its_backup_is_restored(self) -> None:
-        backup, was = os.path.join(self.unpack("group"), "backup"), self.contents["group"]
+        self.restores("group")
+
+    def restores(self, name: str) -> None:
+        backup, was = os.path.join(self.unpack(name), "backup"), self.contents[name]
         with harness.Server() as server, wire.Client(server.port) as client:
             done = subprocess.run([harness.MINIDB_CLI, "-p", str(server.port), "restore", backup],
                                   capture_output=True, text=True, timeout=60, check=False)
@@ -312,6 +317,44 @@ class CopiesOfTheSixth(CopiesOfTheFifth):
             status, out, err = run(server.port, "restore", "--with-users", backup)
             self.assertEqual(status, 0, out + err)
             self.assertEqual(released.read_users(server.port, was["loads"]), was["users"])
+
+
+class LoneOfTheSeventh(Lone):
+    release = "0.7.0"
+
+
+class ClusterOfTheSeventh(ClusterOfTheThird):
+    release = "0.7.0"
+
+    def test_families_after_a_power_loss_and_a_split(self) -> None:
+        self.opens("families")
+
+    def test_a_backup_of_families_is_restored_without_them(self) -> None:
+        self.restores("families")
+
+    def test_a_backup_has_the_setting_independent(self) -> None:
+        backup, was = os.path.join(self.unpack("families"), "backup"), self.contents["families"]
+        with cluster.Cluster(3, *was["options"], is_steady=False) as nodes:
+            status, out, err = run(nodes[0].port, "restore", "--with-settings", backup)
+            self.assertEqual(status, 0, out + err)
+            self.assertEqual(nodes[0].command("CONFIG", "GET", "CLUSTER", "independent")[1],
+                             was["settings"]["independent"])
+
+
+class CopiesOfTheSeventh(CopiesOfTheSixth):
+    release = "0.7.0"
+
+    def test_the_applier_leaves_its_promoted_standby_alone(self) -> None:
+        """Only the applier's state tells that this empty node has been its standby."""
+        directory, was = self.unpack("copies"), self.contents["copies"]
+        with harness.Server(*was["options"], directory=f"{directory}/standby") as server, \
+                harness.Server() as source:
+            self.assertEqual(server.command("STANDBY", "PROMOTE"), b"OK")
+            self.assertEqual(released.read_users(server.port, was["loads"]), was["users"])
+            self.assertEqual(server.command("FLUSHALL"), b"OK")
+            status, out, err = run(server.port, "import", "--follow", "--standby", "--state-dir",
+                                   f"{directory}/applier", f"127.0.0.1:{source.port}")
+            self.assertEqual(status, 3, out + err)
 
 
 if __name__ == "__main__":

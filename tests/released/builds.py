@@ -16,7 +16,7 @@ BEFORE = "0.7.0"             # the release before this build
 OLDEST = "0.2.0"             # the oldest that runs in one cluster with this build
 X86_ONLY = ("0.1.0", "0.2.0")
 # With RELEASE_TURN=number in the environment, only one of these is built and run.
-TAKING_TURNS = ("0.1.0", "0.2.0", "0.3.0", "0.4.0")
+TAKING_TURNS = ("0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0")
 
 
 def missing(release: str = BEFORE) -> str | None:

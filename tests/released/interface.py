@@ -13,6 +13,7 @@ what is there more is fine, what is missing or different is a loss.
     replies    requests, and the shape of their answers: fields and types, first words of errors
     exits      command lines and their exit statuses
     feed       the lines of `minidb-cli changes`
+    doctor     the fields of `minidb-cli doctor --json`, and the names of its checks
 """
 
 import itertools
@@ -59,7 +60,7 @@ VALUES: dict[str, list[str]] = {
     "ordered-pipelines": ["yes"], "groups": ["auto", "4", "on-demand"],
     "sentinel-master-name": ["main"],
     "client-list": ["node", "cluster"], "rejoin": ["yes"], "auto-upgrade": ["yes"],
-    "initial-cluster-version": ["0.2", "0.3", "0.4", "0.5", "0.6"],
+    "initial-cluster-version": ["0.2", "0.3", "0.4", "0.5", "0.6", "0.7"],
     "aclfile": ["/dev/null"], "acl-rescue": ["yes"],
     "acl-pubsub-default": ["resetchannels", "allchannels"], "acllog-max-len": ["9"],
     "tls-port": ["0"], "tls-auth-clients": ["yes", "no", "optional"],
@@ -92,6 +93,9 @@ VALUES: dict[str, list[str]] = {
     "search-timeout": ["900"], "snapshot-log-percent": ["0", "200"], "max-data": ["0", "4gb"],
     "cold-value-size": ["1kb"], "redis-version": ["7.2.4"], "tcp-keepalive": ["0", "60"],
     "redeliver": ["queue:* celery*"],
+    # since 0.7.0
+    "together": ["bull:* queue:*,queues"], "readonly-stale-reads": ["yes"],
+    "close-on-timeout": ["yes"], "request-margin": ["0", "64mb"],
 }
 ALIASES = ("bind", "dir", "loglevel", "logfile")       # of the file and of CONFIG alone
 
@@ -137,6 +141,11 @@ REQUESTS = [
     "FT.SEARCH t * INKEYS 1 h SCORER TFIDF DIALECT 3", "FT.AGGREGATE t * LOAD 1 @f WITHCURSOR",
     "FT.CURSOR READ t 1", "FT.CURSOR DEL t 1", "FT.ALIASDEL a", "FT.ALIASDEL none",
     "FT.DROPINDEX t", "REDELIVER 1 r SETTLE",
+    # since 0.7.0; the repeated request is spelled differently, because replies are kept by its text
+    "CLUSTER SPANNING", "EVAL return(redis.call('FT._LIST')) 0", "ONCE me 1 RENAME late later",
+    "SET late v", "once me 1 RENAME late later", "ONCE me 1 INCR late",
+    # INFO may list a dropped index for a moment.  With one that stays, it always has such a line.
+    "FT.CREATE stays PREFIX 1 h SCHEMA f TAG", "FT.SEARCH stays *",
     # errors
     "NOSUCH", "GET", "SET k v NX XX", "INCR k", "SETEX k 0 v", "RESTORE r 0 x", "RENAME none other",
     "RESTORE k 0 x", "SELECT 7", "CONFIG SET port 1", "CONFIG SET nosuch 1", "AUTH wrong",
@@ -195,7 +204,15 @@ EXITS = [
     # since 0.6.0
     ["minidb-cli", "changes", "--help"], ["minidb-cli", "safe-to-stop", "--help"],
     ["minidb-cli", "PORT", "backup", "new.rdb"],
+    # since 0.7.0
+    ["minidb", "--check-config", "--together", "a* ab*"], ["minidb-cli", "doctor", "--help"],
+    ["minidb-cli", "PORT", "doctor"], ["minidb-cli", "PORT", "doctor", "--report", "report"],
+    ["minidb-cli", "PORT", "doctor", "--skip", "nosuch"],
+    ["minidb-cli", "PORT", "restore", "--with-settings", "--with-users", "--replace", "local"],
 ]
+CHECKS = """node-down damage few-nodes few-replicas zones seed clocks leases durability disk backup
+    secret tls-clients tls-nodes certificate password users chaos maxmemory maxclients redeliver
+    eviction split options-differ upgrade metrics""".split()
 
 
 # ── shapes ──────────────────────────────────────────────────────────────────────────────────────
@@ -393,6 +410,13 @@ def feed(port: int) -> dict:
             "position": re.sub("[0-9a-f]", "x", commit["position"])}
 
 
+def doctor(port: int) -> dict:
+    """The doctor exits with status 2 if it is to skip a check that it does not have."""
+    words = ("minidb-cli", str(port), "doctor")
+    return {"verdict": shape(json.loads(run(*words, "--json").stdout)),
+            "checks": [name for name in CHECKS if run(*words, "--skip", name).returncode != 2]}
+
+
 def of_cluster() -> dict:
     """Answers that only members give."""
     found: dict = {}
@@ -400,7 +424,9 @@ def of_cluster() -> dict:
         for request in ("NODES", "LEADER", "LEADER k", "ROUTE k", "REPLICAS k", "SHARDS", "RING 3",
                         "MIGRATE STATUS", "STATS", "MSETNX a 1 b 2 c 3", "RENAME a b",
                         "CLUSTER DRAIN n1", "CLUSTER FORGET n1", "CLUSTER FORGET none",
-                        "CLUSTER MEET 127.0.0.1 1", "CONFIG SET CLUSTER nosuch 1"):
+                        "CLUSTER MEET 127.0.0.1 1", "CONFIG SET CLUSTER nosuch 1",
+                        "CONFIG SET CLUSTER independent cache:*", "CONFIG GET CLUSTER *",
+                        "CLUSTER SPANNING"):
             line = {"type": "CLIENT", "args": request.split()}
             found[request] = answer_shape(nodes[0].json(line))
         found["slot port"] = on_slot_port(nodes)
@@ -448,7 +474,8 @@ def take() -> dict:
             names = client.call("CONFIG", "GET", "*")[::2]
             return {"names": [name.decode() for name in names], "options": options(client),
                     "commands": commands(server.port), "replies": replies(server.port),
-                    "exits": exits(server.port), "feed": feed(server.port), "cluster": of_cluster()}
+                    "exits": exits(server.port), "feed": feed(server.port),
+                    "doctor": doctor(server.port), "cluster": of_cluster()}
 
 
 def main() -> None:

@@ -1,8 +1,9 @@
 """loads.py - what releases have written into their data directories beside strings (write.py):
 every command on collections, databases and transactions, since 0.3.0 scripts, users and long
 strings, since 0.4.0 long elements and rules for databases, since 0.5.0 documents, Bloom filters
-and indexes, and since 0.6.0 aliases, narrow numbers and pops with `redeliver`.  The keys
-of a load share a tag, except for those that are to lie in several groups."""
+and indexes, since 0.6.0 aliases, narrow numbers and pops with `redeliver`, and since 0.7.0 failed
+requests and more logged reads.  The keys of a load share a tag, except for those that are to lie in
+several groups."""
 
 import hashlib
 import json
@@ -76,6 +77,9 @@ DOCUMENTS = r"""
     JSON.CLEAR @j $.c; JSON.SET @j3 . "gone"; JSON.FORGET @j3; JSON.SET @j .legacy 1 NX
     JSON.SET @narrow $ [0.1,3.14159,1000.7] FPHA FP16; JSON.SET @j $.o["c/d~"] 1"""
 REDELIVERED = "*:jobs:* other*"        # the setting `redeliver`
+INDEPENDENT = "*:mset:* cache:*"       # the setting `independent`
+# The option `together`, with prefixes, whole names, a tag and an escape.
+FAMILIES = r"a:mset:*,a:plain b,b:item:* b:doc:*,a:key\x00*"
 JOBS = """
     RPUSH @jobs:l a b c d e f g h; LPOP @jobs:l; RPOP @jobs:l 2; BRPOP @jobs:none @jobs:l 1
     LMPOP 1 @jobs:l LEFT; SADD @jobs:s a b c; SPOP @jobs:s; ZADD @jobs:z 1 a 2.5 b 3 c 4 d
@@ -225,6 +229,26 @@ def across(p: str) -> Iterator[tuple]:
     yield "SELECT", 0
     yield "RENAME", f"{p}:across:7", f"{p}:across:renamed"
     yield "SUNIONSTORE", f"{p}:across:union", f"{{{p}}}:s", f"{p}:elsewhere"
+
+
+def failures(p: str) -> Iterator[tuple[tuple, tuple]]:
+    """Requests that fail, each with a command after which it would succeed."""
+    yield (("EVAL", "return redis.call('INCR', KEYS[1])", 1, f"{p}:getset"),
+           ("SET", f"{p}:getset", 1))
+    yield ("RENAME", f"{p}:late", f"{p}:late:renamed"), ("SET", f"{p}:late", "v")
+
+
+def reads_before_writes() -> Iterator[list[tuple]]:
+    """A follower has the reads of these pipelines logged, or shadows of them.  The answers to its
+    script and its transaction begin with the keys that they have changed."""
+    key, other = "logged:pair", "logged:other"
+    for value in ("value", "long" * 5000):
+        for reads in ([("GET", key)], [("MGET", key, other)],
+                      [("EVAL_RO", "return redis.call('GET', KEYS[1])", 1, key)]):
+            yield [("SET", key, value)]
+            yield [*reads, ("DEL", key)]
+    yield [("GET", key), ("EVAL", "return redis.call('INCR', ARGV[1])", 0, key)]
+    yield [("GET", key), ("MULTI",), ("INCR", other), ("DEL", key), ("EXEC",)]
 
 
 def long_values(p: str) -> Iterator[tuple]:

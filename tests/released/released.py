@@ -7,6 +7,8 @@ split and a merge, a backup of it, and a cluster that was killed amid transactio
 Since 0.4.0 there is a cluster with its continuous backup, its standby and positions of its feed.
 Since 0.5.0 its members have saved their backlogs.
 Since 0.6.0 one lone node has values on disk, and the killed cluster has a pop that is not settled.
+Since 0.7.0 one lone node has families of keys, and so has a cluster that recovered from a power
+loss and has a backup.  The standby's applier has left its state.
 contents.json says for each what a client read before the end.
 write.py made both; test_released.py opens copies with the build under test.
 
@@ -31,7 +33,7 @@ import cluster                                                     # noqa: E402
 import wire                                                        # noqa: E402
 from loads import ALIASES, ECHO, ITEMS, QUERIES, digest, vector    # noqa: E402
 
-RELEASES = ("0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0")
+RELEASES = ("0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0")
 ARCHIVE, CONTENTS, INTERFACE = "data.tar.xz", "contents.json", "interface.json"
 
 FIRST_PORT = 11000           # of the members: below those that harness.py gives away

@@ -29,6 +29,7 @@ import harness
 import loads
 import wire
 from loads import FAR_S, LIFETIME_S
+from test_copies import crc32c
 
 # What redis-server 7.0 answers to DUMP of a key that holds "restored".
 RESTORED = b"\0\x08restored\n\0\xb5e\xb8\xd8\xd2o\n\xf4"
@@ -41,6 +42,7 @@ KEPT_BACKLOG = ["--changes-backlog-ttl", "1000000000"]             # a saved one
 ON_DISK = ["--max-data", "1gb", "--maxmemory", "256mb", "--cold-value-size", "16"]
 JOBS = (b"first" * 20_000, b"second")
 BEHIND_NAT = ["--announce-client-host", "localhost"]
+TOGETHER = ["--together", loads.FAMILIES]
 
 
 def noise(name: str, size: int) -> bytes:
@@ -142,11 +144,10 @@ def is_complete(client: wire.Client) -> None:
         raise RuntimeError(f"not in the load: {missing}")
 
 
-def redeliver(nodes: cluster.Cluster) -> None:
-    nodes[0].command("CONFIG", "SET", "CLUSTER", "redeliver", loads.REDELIVERED)
+def configure(nodes: cluster.Cluster, name: str, value: str) -> None:
+    nodes[0].command("CONFIG", "SET", "CLUSTER", name, value)
     cluster.await_true("all have the setting", lambda: all(
-        loads.REDELIVERED in node.command("CONFIG", "GET", "CLUSTER", "redeliver")
-        for node in nodes.nodes))
+        value in node.command("CONFIG", "GET", "CLUSTER", name) for node in nodes.nodes))
 
 
 @contextlib.contextmanager
@@ -168,11 +169,10 @@ def await_settled(nodes: list) -> None:
 
 
 def log_reads(nodes: cluster.Cluster) -> None:
-    """A follower has a read logged if a write of its key follows in the pipeline."""
     for node in nodes.nodes:
         with wire.Client(node.port) as client:
-            run(client, [("SET", "logged:pair", "value")])
-            run(client, [("GET", "logged:pair"), ("DEL", "logged:pair")])
+            for pipeline in loads.reads_before_writes():
+                run(client, pipeline)
 
 
 class Writer:
@@ -181,6 +181,7 @@ class Writer:
     def __init__(self, port: int) -> None:
         self.port = port
         self.sessions: list = []
+        self.failures: list = []
         self.loads: list[str] = []
         self.flushed: list[str] = []           # their scripts and users stay
 
@@ -201,6 +202,13 @@ class Writer:
         for request in (long_answer, across):
             self.sessions.append([request, released.ask_json(self.port, request)["data"]])
 
+    def fail(self, client: wire.Client, p: str) -> None:
+        """The errors of numbered requests are kept, too."""
+        for words, remedy in loads.failures(p):
+            request = {"type": "CLIENT", "args": words, "client": f"{p}-{words[0]}", "seq": 1}
+            self.failures.append([request, released.ask_json(self.port, request)["error"]])
+            run(client, [remedy])
+
     def load(self, p: str, has_long_values: bool = False) -> None:
         with wire.Client(self.port) as client:
             run(client, [*strings(p), *keys(p), *loads.collections(p), *loads.modules(p)])
@@ -211,6 +219,7 @@ class Writer:
             for earlier in self.loads:
                 run(client, [*again(earlier), *loads.again(earlier)])
             self.number(p)
+            self.fail(client, p)
             harness.await_true("short-lived keys are dropped by the log",
                                lambda: is_dropped(client, p))
         self.loads.append(p)
@@ -219,6 +228,7 @@ class Writer:
         with wire.Client(self.port) as client:
             every = self.flushed + self.loads
             return {"keys": released.read_keys(client), "sessions": self.sessions, "loads": every,
+                    "failures": self.failures,
                     "catalog": released.read_catalog(client, every),
                     "indexes": released.read_indexes(client),
                     "aliases": released.read_aliases(client, every),
@@ -247,7 +257,8 @@ def lone(directory: str, policy: str, how: signal.Signals, is_flushed: bool) -> 
     with open(path, "w", encoding="utf-8") as file:
         file.write(f"# written by hand\nappendfsync {policy}\nmaxclients 100\n"
                    f'redeliver "{loads.REDELIVERED}"\n')
-    options = {"always": OPTIONS, "everysec": OPTIONS[2:], "no": OPTIONS + ON_DISK}[policy]
+    options = {"always": OPTIONS, "everysec": OPTIONS[2:] + TOGETHER,
+               "no": OPTIONS + ON_DISK}[policy]
     options = [*options, "--enable-debug-command", "yes"]
     with harness.Server("--config", path, *options, directory=directory) as server:
         writer = Writer(server.port)
@@ -321,6 +332,13 @@ def keep(nodes: cluster.Cluster, directory: str) -> None:
         os.rename(node.directory, os.path.join(directory, f"n{node.number}"))
 
 
+def keep_with_backup(nodes: cluster.Cluster, directory: str) -> None:
+    subprocess.run([harness.MINIDB_CLI, "-p", str(nodes[1].port), "backup", directory + "-backup"],
+                   check=True)
+    keep(nodes, directory)
+    os.rename(directory + "-backup", os.path.join(directory, "backup"))
+
+
 def regroup(nodes: cluster.Cluster, setting: str, count: int) -> None:
     nodes[0].command("CONFIG", "SET", "CLUSTER", "groups", setting)
     cluster.await_true(f"there are {count} groups", lambda: all(
@@ -331,7 +349,7 @@ def one_group(directory: str) -> dict:
     """Three nodes, whose logs hold a split and a merge, and a backup of them."""
     with released.Members(3, *OPTIONS) as nodes:
         writer = Writer(nodes[1].port)
-        redeliver(nodes)
+        configure(nodes, "redeliver", loads.REDELIVERED)
         writer.load("a")
         log_reads(nodes)
         everywhere(nodes, "SAVE")
@@ -348,12 +366,43 @@ def one_group(directory: str) -> dict:
         log_reads(nodes)
         await_settled(nodes.nodes)
         contents = writer.contents()
-        subprocess.run([harness.MINIDB_CLI, "-p", str(nodes[1].port), "backup",
-                        directory + "-backup"], check=True)
-        keep(nodes, directory)
-    os.rename(directory + "-backup", os.path.join(directory, "backup"))
+        keep_with_backup(nodes, directory)
     settings = {"groups": "on-demand", "notify-keyspace-events": "xE",
                 "redeliver": loads.REDELIVERED}
+    return {"options": OPTIONS, "members": 3, "settings": settings, **contents}
+
+
+def lose_power(nodes: cluster.Cluster) -> None:
+    """All are killed, and start again as if their machines had booted since."""
+    for node in nodes.nodes:
+        node.kill()
+        for path in pathlib.Path(node.directory).glob("meta-[ab]"):
+            meta = bytearray(path.read_bytes())
+            meta[152:192] = b"an earlier boot".ljust(40, b"\0")     # see storage/data_dir.c
+            meta[252:256] = crc32c(meta[:252]).to_bytes(4, "little")
+            path.write_bytes(meta)
+    for node in nodes.nodes:
+        node.start()
+    nodes.wait_settled()
+
+
+def families(directory: str) -> dict:
+    """Three nodes with families and independent keys, and a backup of them.  Their logs hold the
+    recovery from a power loss, which has raised all versions, and then a split."""
+    with released.Members(3, *OPTIONS, *TOGETHER) as nodes:
+        writer = Writer(nodes[1].port)
+        configure(nodes, "independent", loads.INDEPENDENT)
+        writer.load("a")
+        version = nodes[1].command("GETV", "a:plain")[1]
+        lose_power(nodes)
+        if not cluster.ask_until(nodes, "GETV", "a:plain")[1] > version:
+            raise RuntimeError("the versions have not risen")
+        regroup(nodes, "4", 4)
+        writer.load("b")
+        log_reads(nodes)
+        contents = writer.contents()
+        keep_with_backup(nodes, directory)
+    settings = {"groups": "4", "independent": loads.INDEPENDENT}
     return {"options": OPTIONS, "members": 3, "settings": settings, **contents}
 
 
@@ -375,7 +424,7 @@ def in_doubt(directory: str) -> dict:
     for node in nodes.nodes:
         node.options += ["--appendfsync", "always"]
     with nodes, contextlib.ExitStack() as until_the_end:
-        redeliver(nodes)
+        configure(nodes, "redeliver", loads.REDELIVERED)
         until_the_end.enter_context(held_pop(nodes[1].port))
         done = [0] * (len(released.ACCOUNTS) // 2)
         clients = [threading.Thread(target=transfer, args=(nodes[i % 3], i, done))
@@ -417,7 +466,8 @@ def copies(directory: str) -> dict:
         writer.load("a")
         with following(writer.port, "backup", "--follow", backup) as backup_says, \
                 following(writer.port, "changes", "--match", "mark") as feed_says, \
-                following(standby.port, "import", "--follow", "--standby",
+                following(standby.port, "import", "--follow", "--standby", "--with-users",
+                          "--with-settings", "--state-dir", directory + "-applier",
                           f"127.0.0.1:{writer.port}") as applier_says:
             backup_says("took a base")
             feed_says("position")
@@ -435,7 +485,7 @@ def copies(directory: str) -> dict:
         contents = writer.contents()
         status = released.ask_json(standby.port, {"type": "CLIENT", "command": "STANDBY STATUS"})
         keep(nodes, directory)
-    for name in ("backup", "standby"):
+    for name in ("backup", "standby", "applier"):
         os.rename(f"{directory}-{name}", os.path.join(directory, name))
     return {"options": OPTIONS + KEPT_BACKLOG, "members": 3, "earlier": moments[0], **contents,
             "standby": {name: status["data"][name] for name in ("state", "position", "time_ms")}}
@@ -455,6 +505,7 @@ DIRECTORIES: dict[str, Callable[[str], dict]] = {
     "group": one_group,
     "doubt": in_doubt,
     "copies": copies,
+    "families": families,
 }
 
 

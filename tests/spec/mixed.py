@@ -234,6 +234,9 @@ class Upgrade(harness.TestCase):
     def test_from_0_5_in_one_step(self):
         self.in_one_step_from("0.5.0", seed=6)
 
+    def test_from_0_6_in_one_step(self):
+        self.in_one_step_from("0.6.0", seed=7)
+
     def in_one_step_from(self, release, seed, is_split=False):
         if why := builds.missing(release):
             self.skipTest(why)
