@@ -303,6 +303,23 @@ TEST(no_bundle_goes_to_a_delegate_that_gossip_suspects)
     several_free(&scene.nodes);
 }
 
+/* Neither gossip nor Raft has noticed yet.  If the delegate's group had lost its majority, nobody
+ * could say what became of a bundle. */
+TEST(no_bundle_goes_to_a_delegate_that_has_fallen_silent)
+{
+    struct scene scene = scene_of(9, 0);
+    const struct peers *peers = scene.coordinator->minidb->cluster.peers;
+    uint64_t delegate = scene.witness->minidb->shard.consensus->options.node;
+    (void)replies_to(&scene, "INCR %h\r\nINCR %p\r\n");
+    cut_off(&scene.nodes, scene.witness);
+    wait_ms(&scene.nodes, 150);
+    send_pipeline(&scene, scene.coordinator, "INCR %h\r\nINCR %p\r\n", 1);
+    CHECK(begins(heard(scene.coordinator, 40), ":2\r\n:2\r\n"));
+    CHECK(!peers_is_doubted(peers, delegate));
+    CHECK_EQ(first_group(scene.coordinator)->leader, delegate);
+    several_free(&scene.nodes);
+}
+
 /* Its batch goes on, and finds all prepared: the clogged reply is sent again after 200 ms, which
  * is between half the timeout and the timeout. */
 TEST(a_bundle_that_takes_long_is_handed_back_and_not_decided)

@@ -24,7 +24,10 @@
 #include "request/common/seen.h"
 #include "services/catalog/attached.h"
 
-enum { REST_MS = 10000 };
+enum {
+    REST_MS = 10000,
+    HEARD_MS = 100, /* A delegate that is in use answers far more often. */
+};
 
 struct bundle {
     struct answer_taker taker;
@@ -90,13 +93,22 @@ static bool are_of_one_group(const struct txns *txns, const struct txn_request *
     return true;
 }
 
-/* A group without a majority may go on naming its dead leader, and the requests do not need it. */
+/* A group without a majority may go on naming its dead leader, and gossip can take a second to
+ * notice.  A bundle that is sent there ends as UNKNOWN, although its requests do not need that
+ * group.  So a quiet delegate is pinged first, and the requests run here meanwhile. */
 static bool delegate_is_there(const struct txns *txns)
 {
     const struct consensus *consensus = txns->shard->consensus;
+    struct forward *forward = txns->dispatch->forward;
     uint64_t leader = consensus_replica(consensus, DELEGATE_PARTITION)->leader;
-    return forward_has_route(txns->dispatch->forward, DELEGATE_PARTITION) &&
-           (!peers_is_doubted(consensus->peers, leader) || MUTANT(MUT_DELEGATE_UNHEARD));
+    uint64_t within_ms = HEARD_MS + consensus->timing.slack_ms;
+    if (!forward_has_route(forward, DELEGATE_PARTITION)) {
+        return false;
+    }
+    bool is_heard = forward_has_heard(forward, leader, within_ms) ||
+                    forward_hears_leader(forward, DELEGATE_PARTITION, within_ms);
+    return (is_heard && !peers_is_doubted(consensus->peers, leader)) ||
+           MUTANT(MUT_DELEGATE_UNHEARD);
 }
 
 static enum bundle_kind kind_for_delegate(const struct txns *txns, const struct txn_request *first)
