@@ -423,6 +423,34 @@ TEST(a_leader_whose_read_hangs_hands_over)
     end_well(&nodes);
 }
 
+/* Another node's write is committed, but the leader cannot apply it, nor anything after it. */
+TEST(the_clients_of_a_leader_whose_read_hangs_get_their_replies_from_its_successor)
+{
+    static const struct {
+        const char *requests, *replies;
+    } cases[] = {
+        { "INCR n", ":1\r\n" },
+        { "GET m\r\nINCR n\r\nGET n", "$-1\r\n:1\r\n$1\r\n1\r\n" },
+        { "INCR n\r\nEXEC 2 GET n 3 SET m 1", ":1\r\n*2\r\n$1\r\n1\r\n+OK\r\n" },
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct several nodes = tiered(14, 3);
+        CHECK(replies(nodes.leader, "SET a 100", "+OK"));
+        cool_all(&nodes);
+        wait_ms(&nodes, 5000);
+        CHECK(replies(nodes.leader, "FAULT DISK DELAY 20000", "+OK"));
+        begin_saying(nodes.first, "INCR a");
+        wait_ms(&nodes, 10);
+        begin_saying(nodes.leader, cases[i].requests);
+        CHECK(begins(heard(nodes.leader, 2500), cases[i].replies));
+        CHECK(hears(nodes.first, ":101\r\n"));
+        CHECK(replies(nodes.first, "GET n", "$1\r\n1\r\n"));
+        CHECK(replies(nodes.leader, "FAULT DISK DELAY 0", "+OK"));
+        wait_ms(&nodes, 2000);
+        end_well(&nodes);
+    }
+}
+
 TEST(transactions_pass_a_request_that_waits_for_the_disk)
 {
     struct several nodes = TIERED(12, 4, "groups", "16");

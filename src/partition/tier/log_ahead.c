@@ -93,6 +93,11 @@ static uint64_t bound_of(const struct log_ahead *ahead, const struct replica *re
     return bound;
 }
 
+bool log_ahead_holds(const struct log_ahead *ahead, const struct replica *replica)
+{
+    return bound_of(ahead, replica) != UINT64_MAX;
+}
+
 /* A replica that is far behind must not read more than stays in memory until it is applied. */
 static void look_at_replica(struct shard *shard, struct replica *replica)
 {

@@ -30,6 +30,8 @@ struct log_ahead {
 void log_ahead_deinit(struct log_ahead *ahead);
 /* Some tickets are done: their groups go on. */
 void log_ahead_sweep(struct log_ahead *ahead, struct shard *shard, const struct cold_reads *reads);
+/* Returns true while the replica's entries wait for a cold value. */
+bool log_ahead_holds(const struct log_ahead *ahead, const struct replica *replica);
 
 /* These need shard->tier.  Once a turn, when its entries are appended. */
 void log_ahead_look(struct shard *shard);

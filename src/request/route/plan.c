@@ -3,6 +3,7 @@
  */
 #include "request/route/plan.h"
 
+#include "partition/tier/tier.h"
 #include "request/common/seen.h"
 #include "request/exec/txn/span.h"
 #include "request/exec/txn/txn.h"
@@ -56,6 +57,14 @@ enum read_plan plan_any_read(const struct dispatch *dispatch, const struct reque
     return is_here ? READ_HERE : READ_BY_KEYS;
 }
 
+/* The group applies nothing until this node's disk delivers a value.  If that disk has stalled,
+ * only the next leader can answer, and only forwarding can ask it. */
+static bool awaits_own_disk(const struct dispatch *dispatch, const struct replica *replica)
+{
+    const struct tier *tier = dispatch->shard->tier;
+    return UNLIKELY(tier != NULL) && replica->has_others && log_ahead_holds(&tier->ahead, replica);
+}
+
 /* What runs here by way of forward.c.  A read that will wait for its confirmation: what its
  * connection sends next stays behind it.  A write that a late successor may overwrite: it is then
  * sent there.  A pop: if this node is cut off, the next leader is asked what became of it;
@@ -64,7 +73,7 @@ enum read_plan plan_any_read(const struct dispatch *dispatch, const struct reque
 static bool is_to_be_kept(const struct dispatch *dispatch, struct replica *replica,
                           const struct request *request)
 {
-    if (UNLIKELY(request->is_overtaken)) {
+    if (UNLIKELY(request->is_overtaken) || awaits_own_disk(dispatch, replica)) {
         return true;
     }
     if (request->is_write) {
