@@ -477,6 +477,8 @@ struct sim {
     uint32_t deltas; /* that were accepted */
     /* So many fetches have brought entries from a leader's disk. */
     uint32_t log_fetches;
+    /* Some node has logged that it could not write a snapshot. */
+    bool has_snapshot_failed;
     uint32_t core; /* the machines that clients use: all, and in the end the healed majority */
     struct sim_connected clients[SIM_CLIENTS_MAX];
     bool clients_may_ask;

@@ -77,7 +77,8 @@ static void clone_drop(struct sim_machine *clone)
     clone->has_node = false;
 }
 
-/* Its disk fails now and then, like a member's, and it is then started again. */
+/* Its disk fails now and then, like a member's, and it is then started again.  On a disk that has
+ * no room for its meta file it ends at once, before any other node has heard of it. */
 static void clone_start(struct sim *sim)
 {
     struct sim_machine *clone = sim->clone;
@@ -89,6 +90,12 @@ static void clone_start(struct sim *sim)
             node_start(clone->node, &clone->config, clone->io, clone->log, error, sizeof(error));
         if (status >= 0) {
             break;
+        }
+        if (sim->plan.machine.full_ppm > 0 && strstr(error, ": cannot write: ") != NULL &&
+            strstr(error, strerror(ENOSPC)) != NULL) {
+            sim_say(sim, "the clone does not start: %s", error);
+            clone_drop(clone);
+            return;
         }
         if (failed == STARTS_FAILED_MAX || strstr(error, strerror(EIO)) == NULL) {
             sim_fail(sim, "a clone ends by itself", "it does not start: %s", error);

@@ -210,6 +210,7 @@ void sim_point_tap(void *owner, const char *event, const struct log_field *field
     const uint32_t at = sim->kill.point;
     check_deltas_event(machine, event);
     machine->sim->log_fetches += strcmp(event, "log_received") == 0;
+    sim->has_snapshot_failed |= strcmp(event, "snapshot_failed") == 0;
     if (!sim->is_kill_armed || sim->phase != PHASE_SAFETY || !sim_node_is_up(machine->machine) ||
         strcmp(points[at].event, event) != 0 ||
         (points[at].kind != STEP_ANY && points[at].kind != kind) ||

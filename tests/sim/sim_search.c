@@ -236,12 +236,13 @@ static bool is_of_fault(const struct sim_search *search, struct slice error)
     return is_known && !search->is_at_rest;
 }
 
-/* That refuses writes, and no search.  A bad disk that fails the snapshots of a tier counts as
- * full, also to a leader that lacks a majority without it. */
+/* That refuses writes, and no search.  A disk that fails the snapshots of a tier counts as full,
+ * also to a leader that lacks a majority without it (docs/runbooks/FULL-DISK.md). */
 static bool is_of_full_disk(const struct sim_search *search, struct slice error)
 {
     const struct sim *sim = search->sim;
-    bool is_unsaved = sim->tiering.is_on && sim->plan.bad_disk != UINT32_MAX;
+    bool is_unsaved =
+        sim->tiering.is_on && (sim->plan.bad_disk != UINT32_MAX || sim->has_snapshot_failed);
     return slice_begins(error, "MISCONF") && (sim->plan.machine.full_ppm > 0 || is_unsaved) &&
            !search->is_at_rest;
 }

@@ -5,6 +5,7 @@
  * pauses.  Nobody else changes its keys, so it knows every reply when it sends the request.
  */
 #include "base/assert.h"
+#include "base/limits.h"
 #include "isolation/iso.h"
 
 #define INCREMENT "return(redis.call('INCR',KEYS[1]))"
@@ -303,13 +304,23 @@ static void reply_judge(struct iso *iso, struct iso_bystander *bystander, struct
     bystander->is_in_doubt = true;
 }
 
-/* A leader whose disk is slow but has not stalled stays, and each step may need a cold value. */
+/* A leader whose disk is slow but has not stalled stays, and each step may need a cold value.  Only
+ * a test can leave a node no room for values.  They then leave again while a request waits for its
+ * turn, and are read anew. */
+static uint64_t slow_reads_ms(const struct iso *iso, const struct iso_bystander *bystander)
+{
+    if (!iso->tiering.is_on || iso->plan.trouble->fault != ISO_SLOW_DISK ||
+        iso->plan.disk_delay_ms >= STALLED_MS) {
+        return 0;
+    }
+    bool has_room = iso->tiering.nodes[__builtin_ctz(iso->faulty)].room_max > 0;
+    uint64_t reads = bystander->step_count + (has_room ? 0u : COLD_RUNS_MAX);
+    return reads * iso->plan.disk_delay_ms;
+}
+
 static uint64_t patience_ms(const struct iso *iso, const struct iso_bystander *bystander)
 {
-    bool reads_slowly = iso->tiering.is_on && iso->plan.trouble->fault == ISO_SLOW_DISK &&
-                        iso->plan.disk_delay_ms < STALLED_MS;
-    uint64_t reads_ms =
-        reads_slowly ? (uint64_t)bystander->step_count * iso->plan.disk_delay_ms : 0;
+    uint64_t reads_ms = slow_reads_ms(iso, bystander);
     for (uint32_t tag = 0; tag < ISO_TAGS; tag++) {
         if (iso_has(bystander->used, tag) && iso_has(iso->faulty, iso->tags[tag].leader)) {
             return ISO_ANSWER_WITHIN_MS + (reads_ms > FAILOVER_MS ? reads_ms : FAILOVER_MS);
