@@ -7,6 +7,9 @@
  * Rewriting touches only options that CONFIG SET has set: their last line gets the new value, or a
  * line is added at the end.  Everything else stays byte for byte, and values that came from flags
  * or the environment (a password, say) never slip into the file.
+ *
+ * Included files are never written.  If they give a secret its current value, the main file keeps
+ * no line for it, because that line would bring the secret back after its next change.
  */
 #include "config/config.h"
 
@@ -80,6 +83,12 @@ struct reading {
     bool is_redis;      /* it has settings that only Redis has */
     bool saves_nothing; /* save "" */
     bool has_socket;    /* unixsocket with a path */
+    /* The main file's own options are only noted, so `config` gets what the included files give. */
+    bool skips_main;
+    /* An included file sets the option. */
+    bool is_included[CONFIG_OPTIONS_COUNT];
+    /* The last line that sets the option stands in the main file. */
+    bool ends_in_main[CONFIG_OPTIONS_COUNT];
 };
 
 static void text_read(struct reading *reading, const char *name, struct slice text);
@@ -154,6 +163,13 @@ static bool value_assign(struct reading *reading, int id, struct slice name, str
         reading->saves_nothing = value.size == 0;
     } else if (config_name_equal(name, "unixsocket")) {
         reading->has_socket = value.size > 0;
+    }
+    if (id >= 0) {
+        reading->is_included[id] |= reading->depth > 0;
+        reading->ends_in_main[id] = reading->depth == 0;
+    }
+    if (reading->skips_main && reading->depth == 0) {
+        return true;
     }
     if (id < 0 || !config_assign(reading->config, (enum config_id)id, SOURCE_FILE, value, why)) {
         return redis_take(reading, name, value, why);
@@ -248,6 +264,9 @@ static bool include(struct reading *reading, const struct slice *words, int64_t 
         globfree(&found);
     }
     reading->depth--;
+    if (!ok) { /* A file that cannot be read may set any option. */
+        memset(reading->ends_in_main, 0, sizeof(reading->ends_in_main));
+    }
     return ok;
 }
 
@@ -338,6 +357,24 @@ static void text_read(struct reading *reading, const char *name, struct slice te
     buffer_free(&why);
 }
 
+/* A second password or cluster secret belongs in the file that has the first. */
+static bool is_included_secret(const struct reading *reading, enum config_id id)
+{
+    enum config_id first = id == CONFIG_ID_requirepass_also      ? CONFIG_ID_requirepass
+                           : id == CONFIG_ID_cluster_secret_also ? CONFIG_ID_cluster_secret
+                                                                 : id;
+    return config_option_at(id)->kind == CONFIG_PASSWORD &&
+           (reading->is_included[id] || reading->is_included[first]);
+}
+
+static void overrides_note(const struct reading *reading, struct config *config)
+{
+    for (uint32_t id = 0; id < CONFIG_OPTIONS_COUNT; id++) {
+        config->overrides_include[id] =
+            reading->ends_in_main[id] && is_included_secret(reading, id);
+    }
+}
+
 /* What the lines say together.  Redis listens to no port where there is only a socket.  It keeps
  * snapshots where 'appendonly' is no and 'save' does not say otherwise: its users do not expect to
  * lose everything. */
@@ -373,6 +410,15 @@ bool config_file_load(struct config *config, const char *path, struct buffer *er
     struct reading reading = { .config = config, .error = error };
     if (!path_read(&reading, path, error) || !reading_end(&reading)) {
         return false;
+    }
+    overrides_note(&reading, config);
+    for (uint32_t id = 0; id < CONFIG_OPTIONS_COUNT; id++) {
+        if (config->overrides_include[id]) {
+            buffer_printf(&config->warnings,
+                          "%.512s overrides an included file with its own %s, which may be a "
+                          "retired one; keep the secret in one file\n",
+                          path, config_option_at(id)->name);
+        }
     }
     char *absolute = realpath(path, NULL);
     if (absolute != NULL) {
@@ -449,21 +495,25 @@ static bool line_says(const struct config *config, enum config_id id, struct sli
     struct config parsed;
     config_defaults(&parsed);
     struct buffer why = { 0 };
-    struct buffer a = { 0 };
-    struct buffer b = { 0 };
     struct reading reading = { .config = &parsed, .depth = INCLUDES_MAX };
-    bool ok = line_assign(&reading, trimmed(line), &why);
-    config_value_text(&parsed, id, &a);
-    config_value_text(config, id, &b);
-    ok = ok && slice_equal(buffer_slice(&a), buffer_slice(&b));
+    bool ok = line_assign(&reading, trimmed(line), &why) && config_value_equal(&parsed, config, id);
     buffer_free(&why);
-    buffer_free(&a);
-    buffer_free(&b);
     config_deinit(&parsed);
     return ok;
 }
 
-void config_file_rewritten(const struct config *config, struct slice text, struct buffer *out)
+/* This says where an option goes that CONFIG SET has set. */
+enum place {
+    /* It replaces its last line in the main file.  Without such a line it goes to the end. */
+    PLACE_LAST_LINE,
+    /* It goes to the end, because an included file may override its last line. */
+    PLACE_END,
+    /* The included files give its value, so the main file loses its lines. */
+    PLACE_INCLUDE,
+};
+
+static void text_rewrite(const struct config *config, struct slice text,
+                         const enum place places[CONFIG_OPTIONS_COUNT], struct buffer *out)
 {
     uint32_t lines_left[CONFIG_OPTIONS_COUNT] = { 0 }; /* that set the option, from here on */
     struct slice line;
@@ -479,7 +529,11 @@ void config_file_rewritten(const struct config *config, struct slice text, struc
     for (struct slice rest = settings; line_next(&rest, &line);) {
         int id = line_option(line);
         bool is_last = id >= 0 && --lines_left[id] == 0;
-        if (is_last && config->source[id] == SOURCE_RUNTIME) {
+        bool is_changed = id >= 0 && config->source[id] == SOURCE_RUNTIME;
+        if (is_changed && places[id] == PLACE_INCLUDE) {
+            continue;
+        }
+        if (is_changed && is_last && places[id] == PLACE_LAST_LINE) {
             is_written[id] = true;
             if (!line_says(config, (enum config_id)id, line)) {
                 setting_append(config, (enum config_id)id, out);
@@ -490,7 +544,7 @@ void config_file_rewritten(const struct config *config, struct slice text, struc
     }
     bool has_heading = false;
     for (uint32_t id = 0; id < CONFIG_OPTIONS_COUNT; id++) {
-        if (config->source[id] != SOURCE_RUNTIME || is_written[id] ||
+        if (config->source[id] != SOURCE_RUNTIME || is_written[id] || places[id] == PLACE_INCLUDE ||
             config_option_at(id)->kind == CONFIG_CONSTANT) {
             continue;
         }
@@ -501,6 +555,49 @@ void config_file_rewritten(const struct config *config, struct slice text, struc
         has_heading = true;
         setting_append(config, id, out);
     }
+}
+
+void config_file_rewritten(const struct config *config, struct slice text, struct buffer *out)
+{
+    const enum place places[CONFIG_OPTIONS_COUNT] = { PLACE_LAST_LINE };
+    text_rewrite(config, text, places, out);
+}
+
+/* Reads the files that the main file's text includes, as they are now.  The caller deinitialises
+ * `out_values`. */
+static struct reading includes_read(struct slice text, struct config *out_values)
+{
+    struct buffer error = { 0 };
+    struct reading reading = { .config = out_values, .error = &error, .skips_main = true };
+    config_defaults(out_values);
+    text_read(&reading, "", text);
+    buffer_free(&error);
+    reading.error = NULL;
+    return reading;
+}
+
+/* No secret is left to files that are unreadable or wrong. */
+static void places_find(const struct config *config, struct slice text,
+                        enum place out_places[CONFIG_OPTIONS_COUNT])
+{
+    struct config included;
+    struct reading reading = includes_read(text, &included);
+    for (uint32_t id = 0; id < CONFIG_OPTIONS_COUNT; id++) {
+        bool is_given = reading.wrong == 0 && is_included_secret(&reading, id) &&
+                        config_value_equal(&included, config, id);
+        out_places[id] = is_given                   ? PLACE_INCLUDE
+                         : reading.ends_in_main[id] ? PLACE_LAST_LINE
+                                                    : PLACE_END;
+    }
+    config_deinit(&included);
+}
+
+static void overrides_renew(struct config *config, struct slice text)
+{
+    struct config included;
+    struct reading reading = includes_read(text, &included);
+    overrides_note(&reading, config);
+    config_deinit(&included);
 }
 
 /* Writes, syncs and closes.  < 0: -errno. */
@@ -585,9 +682,14 @@ int config_rewrite(struct config *config, struct buffer *error)
     struct buffer after = { 0 };
     int result = config_text_read(config->file, &before);
     if (result == 0) {
-        config_file_rewritten(config, buffer_slice(&before), &after);
+        enum place places[CONFIG_OPTIONS_COUNT];
+        places_find(config, buffer_slice(&before), places);
+        text_rewrite(config, buffer_slice(&before), places, &after);
         bool same = slice_equal(buffer_slice(&before), buffer_slice(&after));
         result = same ? 0 : file_replace(config->file, buffer_slice(&after));
+    }
+    if (result == 0) {
+        overrides_renew(config, buffer_slice(&after));
     }
     buffer_free(&before);
     buffer_free(&after);

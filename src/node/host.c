@@ -101,6 +101,15 @@ static void facts_of_checkup(const struct node *node, struct host_checkup *out)
     out->backup_age_s = backup_ms != 0 ? (int64_t)(age_ms / 1000) : -1;
     out->is_virtual = io_is_virtual(node->io);
     out->secret_bytes = strlen(node->config->cluster_secret);
+    char *names = out->overriding_secrets;
+    names[0] = '\0';
+    for (uint32_t id = 0; id < CONFIG_OPTIONS_COUNT; id++) {
+        if (node->config->overrides_include[id]) {
+            size_t size = strlen(names);
+            (void)snprintf(names + size, sizeof(out->overriding_secrets) - size, "%s%s",
+                           size > 0 ? " " : "", config_option_at(id)->name);
+        }
+    }
     out->requests = node->front.spanning.tally.requests;
     out->spanning = node->front.spanning.tally.spanning;
 }
@@ -418,7 +427,12 @@ static int host_config_rewrite(struct host *host, struct buffer *error)
 {
     struct node *node = node_of(host);
     struct file_job *job = file_job_await(node, rewrite, node->config, slice_from(""));
-    return job != NULL ? file_job_end(job, error) : HOST_AWAITS_FILES;
+    if (job == NULL) {
+        return HOST_AWAITS_FILES;
+    }
+    memcpy(node->config->overrides_include, job->config.overrides_include,
+           sizeof(node->config->overrides_include));
+    return file_job_end(job, error);
 }
 
 /* ── actions ─────────────────────────────────────────────────────────────────────────────────── */

@@ -89,6 +89,31 @@ class OneNode(Case):
         self.node.process.send_signal(signal.SIGHUP)
         self.await_gone("certificate")
 
+    def test_a_retired_password_stays_retired_or_is_named(self):
+        conf, secrets = self.home / "conf", self.home / "secrets"
+        conf.write_text(f"include {secrets}\n")
+        secrets.write_text("requirepass first\n")
+        self.start("--config", conf)
+
+        def rotate(old, new):
+            self.login = ["-a", old]
+            self.send(f"CONFIG SET requirepass {new} requirepass-also {old}",
+                      'CONFIG SET requirepass-also ""')
+            self.login = ["-a", new]
+
+        rotate("first", "second")
+        self.send("CONFIG REWRITE")
+        self.assertIn("requirepass second", conf.read_text())
+        self.assertIn(f"{conf} overrides", self.found("include")[0]["seen"])
+        secrets.write_text("requirepass second\n")
+        self.mend("include")
+        rotate("second", "third")
+        secrets.write_text("requirepass third\n")
+        self.node.stop()
+        self.node.start()
+        self.assertEqual(self.node.command("AUTH", "third"), b"OK")
+        self.assertIn(b"WRONGPASS", self.node.command("AUTH", "second"))
+
     def test_only_a_complete_backup_counts(self):
         self.start()
         self.send("SET k v", "READOUT k", "ACL SETUSER app on >p ~app:* +@all",

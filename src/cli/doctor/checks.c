@@ -230,6 +230,18 @@ static void secret(struct exam *exam, const struct doctor_node *node)
     }
 }
 
+static void include(struct exam *exam, const struct doctor_node *node)
+{
+    const char *file = exam_text(exam, node, FROM_INFO, "config_file");
+    const char *names =
+        file[0] != '\0' ? exam_text(exam, node, FROM_INFO, "secrets_overriding_include") : "";
+    if (names[0] != '\0') {
+        FIND(SAY("%s overrides an included file with its own %s.", file, names),
+             .advice = "Put the current values into the included file, delete their lines from the "
+                       "main one, and send `CONFIG REWRITE ON ALL`.");
+    }
+}
+
 static bool takes_only_tls(struct exam *exam, const struct doctor_node *node)
 {
     return !option_is(exam, node, "tls-port", "0") && option_is(exam, node, "port", "0");
@@ -589,6 +601,8 @@ const struct doctor_check doctor_checks[] = {
       "A mistaken command reaches every replica, and cannot be undone." },
     { "secret", OF_MEMBER, secret, "docs/operations/SECURITY.md",
       "A stranger who reaches the cluster port may pass for a member." },
+    { "include", OF_NODE, include, "docs/operations/SECURITY.md#secrets-in-an-included-file",
+      "A restart can bring back a retired password or secret." },
     { "tls-clients", OF_NODE, tls_clients,
       "docs/operations/TLS.md#from-plain-to-tls-without-downtime",
       "Passwords and data can be read on the network." },

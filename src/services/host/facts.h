@@ -50,6 +50,8 @@ struct host_checkup {
     int64_t disk_free_bytes, backup_age_s;
     bool is_virtual;
     size_t secret_bytes;
+    /* These are the names of the secrets by which the main file overrides an included one. */
+    char overriding_secrets[128];
     /* Of so many recent requests, so many span groups, or would after a split. */
     uint64_t requests, spanning;
 };

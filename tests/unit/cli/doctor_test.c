@@ -23,6 +23,7 @@ static const char sound[] =
     "*Otls-auth-clients=no;*Ochaos=no;*Omaxmemory-policy=noeviction;*Ometrics-port=2;"
     "*Iuptime_in_seconds=100000;*Atimeout=0;*Sreplication-factor=3;*Sgroups=on-demand;*"
     "Sindependent=;"
+    "*Isecrets_overriding_include=;"
     "*Udefault=on #1 ~* +@all;*Ubackup=on #2 %R~* -@all +readout;"
     "*Ushop=on #3 ~shop:* +@all -@dangerous;";
 
@@ -53,6 +54,7 @@ static const struct {
     { "*Iuptime_in_seconds=60;", NULL, "" },
     { "1Icluster_secret=none;", "secret on 1", "Stop all" },
     { "1Icluster_secret=short;", "secret on 1", "short" },
+    { "2Isecrets_overriding_include=requirepass;", "include on 2", "f overrides an included file" },
     { "1Oport=7001;2Otls-port=0;", "tls-clients on 1, 2", "" },
     { "*Otls-cluster=no;1Otls-replication=yes;", "tls-nodes on 2, 3", "" },
     { "1Otls-cluster=optional;", "tls-nodes on 1", "SET tls-cluster yes" },

@@ -611,6 +611,99 @@ TEST(rewriting_keeps_what_it_need_not_change)
             "client-output-buffer-limit normal 1048576 0 0 slave 0 0 0 pubsub 0 0 0\n");
 }
 
+/* In the main file's texts, an @ stands for a line that includes the other file. */
+static void main_text_make(const char *text, const char *included, struct buffer *out)
+{
+    for (; *text != '\0'; text++) {
+        if (*text == '@') {
+            buffer_printf(out, "include %s\n", included);
+        } else {
+            buffer_append_byte(out, *text);
+        }
+    }
+    buffer_append_byte(out, '\0');
+}
+
+#define HEADING "\n# Set at run time by CONFIG SET\n"
+
+static const struct include_case {
+    /* The included file has `requirepass old` and `hz 5` at the start, and `edited` at the rewrite.
+     * NULL means that it is gone by then. */
+    const char *before, *edited, *name, *value, *after;
+    bool overrides_before, overrides_after;
+} include_cases[] = {
+    { "@", "requirepass new\n", "requirepass", "new", "@", false, false },
+    { "@", "requirepass old\n", "requirepass-also", "", "@", false, false },
+    { "@", "requirepass old\n", "requirepass", "new", "@" HEADING "requirepass new\n", false,
+      true },
+    { "@", "requirepass old\n", "requirepass", "", "@" HEADING "requirepass \"\"\n", false, true },
+    { "@", "requirepass old\n", "requirepass-also", "new", "@" HEADING "requirepass-also new\n",
+      false, true },
+    { "@", "requirepass new\nwrong\n", "requirepass", "new", "@" HEADING "requirepass new\n", false,
+      true },
+    { "@", NULL, "requirepass", "old", "@" HEADING "requirepass old\n", false, false },
+    { "@", "", "requirepass", "new", "@" HEADING "requirepass new\n", false, false },
+    { "@", "tls-key-file-pass new\n", "tls-key-file-pass", "new", "@", false, false },
+    { "requirepass a\n@requirepass b\n", "requirepass new\n", "requirepass", "new", "@", true,
+      false },
+    { "@requirepass-also b\n", "requirepass old\n", "requirepass-also", "", "@", true, false },
+    { "@requirepass b\n", "requirepass old\n", "requirepass", "new", "@requirepass new\n", true,
+      true },
+    { "requirepass a\n@", "requirepass old\n", "requirepass", "new",
+      "requirepass a\n@" HEADING "requirepass new\n", false, true },
+    { "requirepass a\n@", NULL, "requirepass", "new",
+      "requirepass a\n@" HEADING "requirepass new\n", false, false },
+    { "hz 4\n@", "hz 5\n", "hz", "6", "hz 4\n@" HEADING "hz 6\n", false, false },
+    { "hz 4\n@", "", "hz", "6", "hz 6\n@", false, false },
+    { "@hz 4\n", "hz 6\n", "hz", "6", "@hz 6\n", false, false },
+};
+
+static void include_case_run(const struct include_case *one)
+{
+    char path[32], included[32], edited[32];
+    struct buffer before = { 0 }, after = { 0 }, error = { 0 };
+    file_make(included, "requirepass old\nhz 5\n");
+    main_text_make(one->before, included, &before);
+    main_text_make(one->after, included, &after);
+    file_make(path, before.data);
+    struct config config;
+    int id = config_option_find(slice_from(one->name));
+    CHECK_EQ(load(&config, &error, NO_ENV, ARGS(path)), CONFIG_SERVE);
+    CHECK_EQ(config.overrides_include[id], one->overrides_before);
+    CHECK_EQ(config.warnings.size > 0, one->overrides_before);
+
+    const struct slice pair[] = { slice_from(one->name), slice_from(one->value) };
+    struct config_changes changes;
+    CHECK_EQ(config_set(&config, pair, 1, &changes, &error), 0);
+    CHECK(unlink(included) == 0);
+    if (one->edited != NULL) {
+        file_make(edited, one->edited);
+        CHECK(rename(edited, included) == 0);
+    }
+    for (int round = 0; round < 2; round++) {
+        CHECK_EQ(config_rewrite(&config, &error), 0);
+        check_file(path, after.data);
+        CHECK_EQ(config.overrides_include[id], one->overrides_after);
+    }
+    config_deinit(&config);
+    if (load(&config, &error, NO_ENV, ARGS(path)) == CONFIG_SERVE) {
+        check_value(&config, one->name, one->value);
+    }
+    config_deinit(&config);
+    buffer_free(&before);
+    buffer_free(&after);
+    buffer_free(&error);
+    (void)unlink(path);
+    (void)unlink(included);
+}
+
+TEST(rewriting_leaves_a_secret_to_an_include_only_if_that_gives_it)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(include_cases); i++) {
+        include_case_run(&include_cases[i]);
+    }
+}
+
 TEST(rewriting_needs_a_file)
 {
     struct config config;
