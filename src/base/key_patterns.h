@@ -8,6 +8,11 @@
 
 #include <stdint.h>
 
+#define REDELIVER_EXAMPLE "redeliver \"queue:* celery*\""
+/* CONFIG SET takes any patterns for `redeliver` under this name.  Releases up to 0.7.0 did not
+ * check them, and a restore or a standby has to carry what those have stored. */
+#define REDELIVER_UNCHECKED "redeliver-unchecked"
+
 struct key_pattern {
     /* The pattern is this part of the list's text. */
     uint16_t offset, size;

@@ -7,6 +7,7 @@
  */
 #include "config/config.h"
 
+#include "base/key_patterns.h"
 #include "base/text_file.h"
 
 #include <ctype.h>
@@ -355,6 +356,17 @@ static void data_dir_derive(struct config *config)
     }
 }
 
+/* CONFIG SET refuses such patterns, but a node that has started with them before still starts. */
+static void redeliver_warn(struct config *config)
+{
+    const char *trouble = key_patterns_trouble(slice_from(config->redeliver));
+    if (trouble != NULL) {
+        buffer_printf(&config->warnings,
+                      "redeliver may protect no queue: %s; for example: " REDELIVER_EXAMPLE "\n",
+                      trouble);
+    }
+}
+
 /* A file with wrong lines is told all that is wrong with it: also what they say together, with the
  * stronger sources. */
 static void door_check(struct config *config, int argc, char **argv, char **environment,
@@ -390,5 +402,6 @@ enum config_outcome config_load(int argc, char **argv, char **environment, struc
         return CONFIG_BAD_USAGE;
     }
     data_dir_derive(config);
+    redeliver_warn(config);
     return config_check(config, error) ? outcome : CONFIG_BAD;
 }

@@ -10,6 +10,7 @@
  */
 #include "base/assert.h"
 #include "base/duration.h"
+#include "base/key_patterns.h"
 #include "base/list.h"
 #include "base/text.h"
 #include "control/health/liveness.h"
@@ -311,8 +312,8 @@ static bool groups_parse(struct slice text, uint32_t partitions, uint64_t *out,
     return false;
 }
 
-static bool text_parse(const char *name, struct slice text, struct text_setting *out,
-                       struct buffer *error)
+static bool text_parse(const char *name, struct slice text, bool is_checked,
+                       struct text_setting *out, struct buffer *error)
 {
     const char *failed = "ERR CONFIG SET failed (possibly related to argument";
     const char *trouble = NULL;
@@ -324,14 +325,13 @@ static bool text_parse(const char *name, struct slice text, struct text_setting 
         buffer_printf(error,
                       "%s '%s') - argument must have at most %d characters, and no zero byte",
                       failed, name, KEY_PATTERNS_BYTES_MAX);
-    } else if (name == independent_name && (trouble = key_patterns_trouble(text)) != NULL) {
+    } else if (is_checked && (trouble = key_patterns_trouble(text)) != NULL) {
         buffer_printf(error, "%s '%s') - %s", failed, name, trouble);
     } else {
         return true;
     }
-    if (name == independent_name) {
-        buffer_append_text(error, "; for example: independent \"cache:* limit:*\"");
-    }
+    buffer_printf(error, "; for example: %s",
+                  name == independent_name ? "independent \"cache:* limit:*\"" : REDELIVER_EXAMPLE);
     return false;
 }
 
@@ -343,11 +343,12 @@ static bool setting_parse(const struct slice *pair, uint32_t partitions,
     struct setting_value set;
     uint64_t least = 0;
     uint64_t most = 0;
-    if (slice_equal_nocase(pair[0], redeliver_name)) {
-        return text_parse(redeliver_name, pair[1], &change->texts.redeliver, error);
+    bool is_checked = !slice_equal_nocase(pair[0], REDELIVER_UNCHECKED);
+    if (!is_checked || slice_equal_nocase(pair[0], redeliver_name)) {
+        return text_parse(redeliver_name, pair[1], is_checked, &change->texts.redeliver, error);
     }
     if (slice_equal_nocase(pair[0], independent_name)) {
-        return text_parse(independent_name, pair[1], &change->texts.independent, error);
+        return text_parse(independent_name, pair[1], is_checked, &change->texts.independent, error);
     }
     if (slice_equal_nocase(pair[0], "together")) {
         buffer_append_text(error, "ERR together is fixed when a cluster is founded; to change it, "
@@ -445,6 +446,11 @@ void host_patterns_follow(struct node *node)
         node->shard.meter->spanning = (struct span_prefixes){ 0 };
     }
     const struct text_setting *setting = &texts->redeliver;
+    const char *trouble = key_patterns_trouble(slice_from(setting->patterns));
+    if (trouble != NULL && strcmp(setting->patterns, node->config->redeliver) != 0) {
+        log_event(node->log, LOG_WARN, "redeliver_suspect", LOG_STR("reason", trouble),
+                  LOG_STR("example", "CONFIG SET CLUSTER " REDELIVER_EXAMPLE));
+    }
     struct buffer error = { 0 };
     bool is_taken = !setting->is_set || config_value_set(node->config, CONFIG_ID_redeliver,
                                                          slice_from(setting->patterns), &error);

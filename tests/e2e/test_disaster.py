@@ -66,6 +66,33 @@ class Case(harness.TestCase):
         return tool.said
 
 
+class Slips(Case):
+    def test_patterns_with_a_slip_are_refused_but_stored_ones_are_carried(self):
+        slip, warning = "queue:*,celery*", "redeliver may protect no queue"
+        (self.home / "conf").write_text(f"redeliver {slip}\n")
+        source, lone = self.server("--config", self.home / "conf"), self.server().port
+        nodes = self.enterContext(cluster.Cluster(2, *SMALL, is_steady=False))
+        pair = nodes[0].port
+        self.assertIn(warning, source.log())
+        for port, *scope in (lone,), (pair, "CLUSTER"):
+            for wrong in slip, "a;b", "'a b'", "a\tb", "a[b", "a\\":
+                self.assertRegex(ask(port, "CONFIG", "SET", *scope, "redeliver", wrong),
+                                 r'^-ERR .*; for example: redeliver "queue:\* celery\*"$')
+            self.assertEqual(setting(port, "redeliver"), "")
+            self.assertEqual(ask(port, "CONFIG", "SET", *scope, "redeliver", r"a\,b [,]"), b"OK")
+
+        self.tool(source.port, "backup", self.home / "backup")
+        self.assertIn(warning, self.tool(pair, "restore", "--with-settings", self.home / "backup"))
+        await_setting(pair, slip, "redeliver")
+        self.assertIn("event=redeliver_suspect", nodes[0].log())
+        self.applier(pair, lone, "--with-settings").says(warning)
+        self.assertEqual(setting(lone, "redeliver"), slip)
+        nodes[0].stop()
+        nodes[0].start()
+        await_setting(pair, slip, "redeliver")
+        self.assertEqual(nodes[0].log().count("event=redeliver_suspect"), 2)
+
+
 class Restore(Case):
     def test_from_one_node_to_a_cluster_and_back(self):
         first, pair = self.server("--together", "bull:*").port, self.pair()

@@ -1,6 +1,7 @@
 /*
  * settings.c — see carry.h: the settings.
  */
+#include "base/key_patterns.h"
 #include "base/mutant.h"
 #include "cli/carry/carry.h"
 #include "cli/import/cli_words.h"
@@ -78,6 +79,12 @@ static void setting_say(struct carry *carry, const char *verdict, const struct s
               why.size > 0 ? ": " : "", (int)why.size, why.data);
 }
 
+/* Says why CONFIG SET would refuse the patterns of `redeliver`, or returns NULL. */
+static const char *trouble_of(const struct setting *setting)
+{
+    return is_named(setting, "redeliver") ? key_patterns_trouble(setting->value) : NULL;
+}
+
 static const struct cli_reply *set_send(struct carry *carry, const struct setting *setting,
                                         bool is_option)
 {
@@ -85,7 +92,14 @@ static const struct cli_reply *set_send(struct carry *carry, const struct settin
     uint32_t count = is_option ? 2 : 3;
     args[count++] = setting->name;
     args[count++] = setting->value;
-    return carry->target.ask(carry->target.context, args, count);
+    const struct cli_reply *reply = carry->target.ask(carry->target.context, args, count);
+    /* The usual name is tried first, because a target of 0.7.0 or before knows no other. */
+    if (trouble_of(setting) != NULL && carry_is_refusal(reply) &&
+        slice_begins(cli_text(reply, 0), "ERR CONFIG SET failed")) {
+        args[count - 2] = slice_from(REDELIVER_UNCHECKED);
+        reply = carry->target.ask(carry->target.context, args, count);
+    }
+    return reply;
 }
 
 static bool setting_write(struct carry *carry, const struct setting *setting)
@@ -117,6 +131,11 @@ static bool setting_write(struct carry *carry, const struct setting *setting)
                     slice_from(is_standalone ? "a standalone node forgets it at a restart, so put "
                                                "it into its configuration (CONFIG REWRITE)"
                                              : ""));
+    }
+    if (reply != NULL && trouble_of(setting) != NULL) {
+        carry_say(carry,
+                  "warning: redeliver may protect no queue: %s; for example: " REDELIVER_EXAMPLE,
+                  trouble_of(setting));
     }
     return reply != NULL;
 }

@@ -5,6 +5,7 @@
  * docs/operations/DOCTOR.md, and has a case in doctor_test.c.
  */
 #include "base/compiler.h"
+#include "base/key_patterns.h"
 #include "base/text.h"
 #include "cli/doctor/exam.h"
 
@@ -413,7 +414,14 @@ static bool has_workers(struct exam *exam)
 static void redeliver(struct exam *exam, const struct doctor_node *node)
 {
     bool is_alone = exam->facts->nodes_count == 1;
-    if (option_is(exam, node, "redeliver", "") && has_workers(exam)) {
+    const char *patterns = exam_text(exam, node, FROM_OPTIONS, "redeliver");
+    const char *trouble = key_patterns_trouble(slice_from(patterns));
+    if (trouble != NULL) {
+        FIND(SAY("redeliver is %s, but %s.", quoted(exam, patterns), trouble),
+             .advice = SAY("Correct it, as in `CONFIG SET %s" REDELIVER_EXAMPLE "`, and in the "
+                           "configuration if it stands there.",
+                           is_alone ? "" : "CLUSTER "));
+    } else if (patterns[0] == '\0' && has_workers(exam)) {
         FIND("Clients take jobs with blocking pops, and redeliver is not set.",
              .option = is_alone ? "redeliver \"*\"" : NULL,
              .command = is_alone ? NULL : "CONFIG SET CLUSTER redeliver \"*\"",

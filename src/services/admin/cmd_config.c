@@ -9,6 +9,7 @@
  */
 #include "base/arena.h"
 #include "base/event_classes.h"
+#include "base/key_patterns.h"
 #include "base/text.h"
 #include "services/acl/acl.h"
 #include "services/admin/admin.h"
@@ -157,6 +158,27 @@ static void passwords_set(struct command_ctx *ctx, struct slice hashes, bool set
     }
 }
 
+/* Answers patterns that came as several arguments, and a standalone node's unchecked ones.  Returns
+ * false for any other CONFIG SET. */
+static bool patterns_answer(struct command_ctx *ctx)
+{
+    bool is_independent = args_is(ctx, 3, "independent");
+    if (args_is(ctx, 2, "cluster") && (is_independent || args_is(ctx, 3, "redeliver"))) {
+        reply_errorf(ctx->reply, "ERR the patterns are one argument, for example: %s",
+                     is_independent ? "independent \"cache:* limit:*\"" : REDELIVER_EXAMPLE);
+        return true;
+    }
+    if (ctx->argc != 4 || !args_is(ctx, 2, REDELIVER_UNCHECKED) ||
+        ctx->host->control->is_member(ctx->host->cluster)) {
+        return false;
+    }
+    const struct slice pair[] = { slice_from("redeliver"), ctx->argv[3] };
+    if (options_set(ctx, pair, ARRAY_COUNT(pair))) {
+        reply_ok(ctx->reply);
+    }
+    return true;
+}
+
 /* CONFIG SET [CLUSTER] name value [name value ...]: all or nothing. */
 void config_set_command(struct command_ctx *ctx)
 {
@@ -164,10 +186,7 @@ void config_set_command(struct command_ctx *ctx)
         admin_settings_set(ctx);
         return;
     }
-    if (args_is(ctx, 2, "cluster") && args_is(ctx, 3, "independent")) {
-        reply_error(
-            ctx->reply,
-            "ERR the patterns are one argument, for example: independent \"cache:* limit:*\"");
+    if (patterns_answer(ctx)) {
         return;
     }
     bool has_one_password = command_has(ctx, FEATURE_ONE_PASSWORD);
@@ -284,6 +303,14 @@ static bool config_set_check(struct command_ctx *ctx)
                          "ERR CONFIG SET failed (possibly related to argument '%.*s') - can't set "
                          "immutable config; in a cluster, use CONFIG SET CLUSTER",
                          ADMIN_QUOTED(name));
+            return false;
+        }
+        const char *trouble = is_own ? key_patterns_trouble(ctx->argv[i + 1]) : NULL;
+        if (trouble != NULL) {
+            reply_errorf(ctx->reply,
+                         "ERR CONFIG SET failed (possibly related to argument 'redeliver') - %s; "
+                         "for example: " REDELIVER_EXAMPLE,
+                         trouble);
             return false;
         }
         uint32_t at = config_find(ctx->host->options.name, name);

@@ -72,6 +72,7 @@ static const struct {
     { "1Imaxmemory=15e9;1Imaxmemory_used=9e9;", "maxmemory on 1", "mend: The data" },
     { "1Iconnected_clients=60;2Iconnected_clients=60;", "maxclients on 1, 2", "maxclients 200" },
     { "3Icmdstat_brpop=calls=1;", "redeliver on 1, 2, 3", "SET CLUSTER redeliver" },
+    { "*Oredeliver=a*,b*;", "redeliver on 1, 2, 3", "only spaces separate" },
     { "*Omaxmemory-policy=allkeys-lfu;", NULL, "" },
     { "1Omaxmemory-policy=allkeys-lfu;2Icmdstat_blpop=;*Oredeliver=q;", "eviction on 1",
       "Then send `CONFIG SET maxmemory-policy volatile-lfu" },
