@@ -1,7 +1,9 @@
 #!/usr/bin/python3
 """Settings and users survive a restore or a promotion, or are named.  The backup and the applier
-start again without an operator."""
+start again without an operator, and the applier outlasts a standby's loss of writes."""
+import contextlib
 import re
+import shutil
 import signal
 import tempfile
 from pathlib import Path
@@ -9,8 +11,8 @@ from pathlib import Path
 import cluster
 import harness
 from test_archive import SMALL, Follower, Tool, spans
-from test_moving import run
-from test_standby import ask, catch_up, transfers
+from test_moving import all_of, run
+from test_standby import apply, ask, catch_up, transfers
 
 UNIT = Path(harness.ROOT, "dist/minidb-standby.service.in").read_text("utf-8")
 DISMISSED = int(re.findall(r"RestartPreventExitStatus=(\d+)", UNIT)[0])
@@ -28,6 +30,11 @@ def await_setting(port, value, *words):
 def await_users(port, names):
     harness.await_true(names, lambda: sorted(ask(port, "ACL", "USERS")) == names.encode().split(),
                        pause_s=0.1)
+
+
+def status_of(port):
+    words = ask(port, "STANDBY", "STATUS")
+    return dict(zip(words[::2], words[1::2]))
 
 
 def rights(side):
@@ -91,6 +98,108 @@ class Slips(Case):
         nodes[0].start()
         await_setting(pair, slip, "redeliver")
         self.assertEqual(nodes[0].log().count("event=redeliver_suspect"), 2)
+
+
+class LostWrites(Case):
+    """A standby that is put back to an earlier copy of its files has lost acknowledged writes, as
+    after a power loss."""
+
+    def setUp(self):
+        super().setUp()
+        self.source, self.target = self.server().port, self.server()
+        self.port, self.nodes = self.target.port, [self.target]
+
+    @contextlib.contextmanager
+    def stopped(self):
+        for node in self.nodes:
+            node.kill()
+        yield [(Path(node.directory, "data") if node is self.target else Path(node.directory),
+                self.home / str(node.port)) for node in self.nodes]
+        for node in self.nodes:
+            node.start()
+
+    def remember(self):
+        with self.stopped() as directories:
+            for data, copy in directories:
+                shutil.copytree(data, copy)
+
+    def forget(self):
+        with self.stopped() as directories:
+            for data, copy in directories:
+                shutil.rmtree(data)
+                shutil.copytree(copy, data)
+
+    def write(self):
+        """Each round is a batch at least, which must be neither skipped nor repeated."""
+        for number in range(3):
+            for name in "abcd":
+                ask(self.source, "RPUSH", name, number)
+            catch_up(self.source, self.port)
+
+    def follower(self, state="state"):
+        tool = self.enterContext(Tool("-p", self.port, "import", "--follow", "--standby",
+                                      "--state-dir", self.home / state, f"127.0.0.1:{self.source}"))
+        tool.says("all is here")
+        return tool
+
+    def recovers(self, applier, how):
+        self.write()
+        self.forget()
+        applier.says(f"{how}: the standby has lost its latest changes")
+        self.write()
+        self.assertEqual(all_of(self.port), all_of(self.source))
+
+    def test_the_applier_goes_back_and_still_yields_to_a_rival(self):
+        applier = self.follower()
+        self.write()
+        self.remember()
+        before = status_of(self.port)[b"applier"]
+        self.recovers(applier, "goes back")
+        self.assertEqual(applier.said.count("keys"), 1, applier.said)
+        self.assertIn("another applier",
+                      apply(self.port, status_of(self.port)[b"sequence"] + 1, applier=before))
+        self.follower("rival")
+        self.assertIn("another applier", self.ends(applier, DISMISSED))
+
+    def test_a_lost_claim_is_not_taken_for_a_rival(self):
+        self.follower().stop()
+        self.remember()
+        self.recovers(self.follower(), "goes back")
+
+    def test_a_rival_that_claims_after_the_loss_wins(self):
+        applier = self.follower()
+        self.remember()
+        self.write()
+        applier.process.send_signal(signal.SIGSTOP)
+        self.forget()
+        self.follower("rival")
+        applier.process.send_signal(signal.SIGCONT)
+        self.assertIn("another applier", self.ends(applier, DISMISSED))
+        self.write()
+        self.assertEqual(all_of(self.port), all_of(self.source))
+
+    def test_a_lost_base_is_copied_again(self):
+        ask(self.port, "STANDBY", "BEGIN", 7)
+        self.remember()
+        ask(self.source, "RPUSH", "early", 1)
+        self.recovers(self.follower(), "begins anew")
+
+    def cluster_recovers(self, groups, how):
+        nodes = self.enterContext(cluster.Quick(3, *SMALL, groups=groups))
+        self.port, self.nodes = nodes[0].port, nodes.nodes
+        applier = self.follower()
+        self.assertEqual(status_of(self.port)[b"groups"], groups)
+        self.write()
+        self.remember()
+        for node in self.nodes:
+            node.options += ["--data-moved", "yes"]
+        self.recovers(applier, how)
+
+    def test_a_cluster_with_one_group_goes_back(self):
+        self.cluster_recovers(1, "goes back")
+
+    def test_several_groups_get_a_new_base(self):
+        self.cluster_recovers(4, "begins anew")
 
 
 class Restore(Case):

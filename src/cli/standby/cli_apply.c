@@ -41,6 +41,8 @@ static bool record_take(struct cli_apply *apply, const struct cli_reply *reply)
     if (!cli_peer_check(&apply->target, reply)) {
         return false;
     }
+    uint64_t groups = cli_field_number(reply, "groups");
+    apply->groups_max = groups > apply->groups_max ? groups : apply->groups_max;
     apply->record = (struct standby_record){
         .state = standby_state_find(cli_field(reply, 0, "state")),
         .is_move = cli_field_number(reply, "move") != 0,
@@ -70,6 +72,7 @@ bool cli_apply_claim(struct cli_apply *apply, bool is_move)
     if (getrandom(&id, sizeof(id), 0) != (ssize_t)sizeof(id)) {
         return cli_fail(apply->target.error, "getrandom: %s", strerror(errno));
     }
+    apply->predecessor = apply->record.applier;
     return record_take(apply, cli_peer_ask(&apply->target, "STANDBY %s %" PRIu64 "%s",
                                            apply->record.state == STANDBY_NONE ? "BEGIN" : "CLAIM",
                                            id >> 1 | 1, is_move ? " MOVE" : ""));
@@ -128,6 +131,12 @@ bool cli_apply_raise(struct cli_apply *apply, uint64_t version)
     return true;
 }
 
+static void batch_drop(struct cli_apply *apply)
+{
+    apply->calls.size = apply->pairs.size = 0;
+    apply->calls_words = apply->pairs_words = apply->database = 0;
+}
+
 bool cli_apply_retry_singly(struct cli_apply *apply)
 {
     struct buffer *error = apply->target.error;
@@ -140,14 +149,65 @@ bool cli_apply_retry_singly(struct cli_apply *apply)
     *error = (struct buffer){ 0 };
     bool may_retry = cli_apply_status(apply) && apply->record.applier == failed.applier &&
                      apply->record.state > STANDBY_LOADING;
+    /* The refusal for memory can hide that earlier batches are lost, which needs a rewind. */
+    apply->has_gap = may_retry && apply->record.sequence + 1 < failed.sequence;
+    may_retry = may_retry && !apply->has_gap;
     if (!may_retry) {
         (void)cli_fail_text(error, buffer_slice(&why));
     }
     buffer_free(&why);
-    apply->calls.size = apply->pairs.size = 0;
-    apply->calls_words = apply->pairs_words = apply->database = 0;
+    batch_drop(apply);
     apply->single_until = failed.position.stamp;
     return may_retry;
+}
+
+/* Every claim has a new id, so only the loss of this applier's claim brings its predecessor back.
+ * Any other id is a rival's. */
+static bool is_still_ours(struct cli_apply *apply, const struct standby_record *failed)
+{
+    if (!cli_apply_status(apply)) {
+        return false;
+    }
+    if (apply->record.state == STANDBY_NONE) {
+        apply->record = *failed;
+        return promoted_fail(apply);
+    }
+    apply->is_replaced =
+        apply->record.applier != failed->applier && apply->record.applier != apply->predecessor;
+    return !apply->is_replaced || cli_fail(apply->target.error, "%s", standby_has_rival);
+}
+
+bool cli_apply_rewind(struct cli_apply *apply)
+{
+    if (!apply->has_gap && !apply->is_replaced) {
+        return false;
+    }
+    struct standby_record failed = apply->record;
+    apply->has_gap = false;
+    apply->target.error->size = 0;
+    apply->raised_to = 0;
+    batch_drop(apply);
+    if (!is_still_ours(apply, &failed)) {
+        return false;
+    }
+    if (apply->groups_max == 0) {
+        return cli_fail(apply->target.error,
+                        "the standby has lost its latest changes; run the command again if it has "
+                        "one group, and otherwise begin a new standby");
+    }
+    /* The sequence numbers will be used again.  The new id keeps out a late copy of a batch that
+     * had one of them. */
+    if (!cli_apply_claim(apply, failed.is_move)) {
+        return false;
+    }
+    if (apply->groups_max == 1) {
+        return true;
+    }
+    /* Each group may have lost other batches, so no position fits all keys.  The record says so at
+     * once, for clients and for any later applier. */
+    apply->record.state = STANDBY_LOADING;
+    apply->record.offset = 0;
+    return cli_apply_send(apply) && cli_apply_wait(apply);
 }
 
 /* ── batches ─────────────────────────────────────────────────────────────────────────────────── */
@@ -214,7 +274,8 @@ bool cli_apply_wait(struct cli_apply *apply)
     if (says_promoted(reply)) {
         return promoted_fail(apply);
     }
-    apply->is_replaced = reply != NULL && slice_begins(cli_text(reply, 0), "ERR another applier");
+    apply->is_replaced = reply != NULL && slice_begins(cli_text(reply, 0), standby_has_rival);
+    apply->has_gap = reply != NULL && slice_begins(cli_text(reply, 0), standby_has_gap);
     return cli_peer_check(&apply->target, reply);
 }
 

@@ -6,7 +6,11 @@
  * next in sequence, so a batch in doubt is simply sent again.  One batch is under way while the
  * next is gathered.
  *
- * A function that returns false has said why in the error buffer, and the applier is then useless.
+ * A standby that does not sync every write can lose acknowledged batches with its power.  Its
+ * record goes back with them, so it still says where to go on.
+ *
+ * A function that returns false has said why in the error buffer, and the applier is then useless,
+ * unless cli_apply_retry_singly or cli_apply_rewind succeeds.
  *
  * Read next: services/standby/standby.h.
  */
@@ -27,6 +31,12 @@ struct cli_apply {
     bool is_under_way;
     /* The applier has failed because the standby is promoted, or has another applier. */
     bool is_promoted, is_replaced;
+    /* It has failed because the standby lacks earlier batches. */
+    bool has_gap;
+    /* The standby had this applier before the last claim. */
+    uint64_t predecessor;
+    /* The standby has told of at most so many groups.  Before 0.8 it tells nothing. */
+    uint64_t groups_max;
     uint64_t single_until;   /* up to this stamp each commit is a batch */
     uint64_t raised_to;      /* the standby needs to hear of no lower version of the source */
     uint64_t raise_after_ms; /* since it has refused that; 0: it has not */
@@ -48,6 +58,10 @@ MUST_USE bool cli_apply_raise(struct cli_apply *apply, uint64_t version);
 /* After a failure.  A full standby refuses a batch as a whole, though its first commits may make
  * room.  True: the error is cleared, and the commits after apply->record have to come again. */
 MUST_USE bool cli_apply_retry_singly(struct cli_apply *apply);
+/* After a failure.  True: the standby had lost batches or the claim, and is claimed again.  The
+ * error is cleared.  The commits after apply->record have to come again, or a base if the record
+ * says loading. */
+MUST_USE bool cli_apply_rewind(struct cli_apply *apply);
 
 /* Adds a command of a base.  The batch may end after any of these. */
 MUST_USE bool cli_apply_command(struct cli_apply *apply, uint32_t database,

@@ -167,6 +167,12 @@ bool cli_mirror_beat(struct cli_mirror *mirror, const struct client_node *node)
     return passes_run(mirror, &mirror->watch.recorded);
 }
 
+void cli_mirror_forget_target(struct cli_mirror *mirror)
+{
+    mirror->settings_ms = mirror->users_ms = 0;
+    key_set_free(&mirror->carry.written);
+}
+
 void cli_mirror_report(struct cli_mirror *mirror)
 {
     struct carry *carry = &mirror->carry;

@@ -36,5 +36,7 @@ MUST_USE bool cli_mirror_begin(struct cli_mirror *mirror, struct cli_peer *sourc
 /* Goes on after a fresh heartbeat of `node`.  The standby has just taken a batch of this applier,
  * so it is not promoted, and no other batch is under way. */
 MUST_USE bool cli_mirror_beat(struct cli_mirror *mirror, const struct client_node *node);
+/* The standby may have lost what was written, so the next beat compares everything again. */
+void cli_mirror_forget_target(struct cli_mirror *mirror);
 /* Names what a promoted standby lacks, and writes nothing. */
 void cli_mirror_report(struct cli_mirror *mirror);

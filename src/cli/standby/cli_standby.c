@@ -314,6 +314,37 @@ static bool follow(struct follower *follower, bool needs_base)
     return is_good;
 }
 
+/* After a failure.  Clears the error if the standby has only lost its latest writes. */
+static bool may_go_back(struct follower *follower)
+{
+    if (!cli_apply_rewind(&follower->apply)) {
+        return false;
+    }
+    follower->is_too_old = false;
+    cli_mirror_forget_target(&follower->mirror);
+    printf("%s: the standby has lost its latest changes\n",
+           follower->apply.record.state == STANDBY_LOADING ? "begins anew" : "goes back");
+    return true;
+}
+
+/* Follows until a signal has come, from the record's position or after a new base. */
+static bool follow_on(struct follower *follower)
+{
+    const struct standby_record *record = &follower->apply.record;
+    bool is_good = follow(follower, record->state == STANDBY_LOADING);
+    while (!is_good) {
+        if (may_go_back(follower)) {
+            is_good = follow(follower, record->state == STANDBY_LOADING);
+        } else if (may_begin_anew(follower)) {
+            printf("begins anew: the standby's position is too old, or of another cluster\n");
+            is_good = follow(follower, /* needs_base= */ true);
+        } else {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* Applies all that the source has committed by now, and promotes the cluster. */
 static bool move_finish(struct follower *follower)
 {
@@ -348,16 +379,15 @@ static enum cli_standby_end run(struct follower *follower)
         return CLI_STANDBY_UNFIT;
     }
     follow_catch_interrupts();
-    bool is_good = claim(follower) && follow(follower, record->state == STANDBY_LOADING);
-    while (!is_good && may_begin_anew(follower)) {
-        printf("begins anew: the standby's position is too old, or of another cluster\n");
-        is_good = follow(follower, /* needs_base= */ true);
-    }
+    bool is_good = claim(follower) && follow_on(follower);
     if (is_good && record->is_move) {
         is_good = !follow_has_signal(SIGHUP)
                       ? move_finish(follower)
                       : cli_fail(error, "interrupted; the cluster stays a standby until the same "
                                         "command ends with Ctrl-C, or until STANDBY PROMOTE");
+        while (!is_good && may_go_back(follower)) {
+            is_good = follow_on(follower) && move_finish(follower);
+        }
     }
     if (follower->apply.is_promoted && record->is_move) {
         printf("not taken: users and settings, which a move brings only after Ctrl-C\n");

@@ -61,7 +61,7 @@ static bool option_read(struct command_ctx *ctx, uint32_t at, const char *word, 
 void standby_status_command(struct command_ctx *ctx)
 {
     struct standby_record record = record_get(ctx);
-    standby_reply(ctx->reply, &record, ctx->now_ms);
+    standby_reply(ctx->reply, &record, ctx->keyspace, ctx->now_ms);
 }
 
 /* STANDBY BEGIN applier [MOVE] */
@@ -77,7 +77,7 @@ void standby_begin_command(struct command_ctx *ctx)
         record_put(ctx, &record, /* stride= */ 1);
     }
     if (record.applier == first.applier) {
-        standby_reply(ctx->reply, &record, ctx->now_ms);
+        standby_reply(ctx->reply, &record, ctx->keyspace, ctx->now_ms);
     } else {
         reply_error(ctx->reply, "ERR this cluster is a standby already");
     }
@@ -94,7 +94,7 @@ void standby_claim_command(struct command_ctx *ctx)
         record.applier = applier;
         record.is_move = record.is_move && is_move;
         record_put(ctx, &record, ctx->keyspace->count);
-        standby_reply(ctx->reply, &record, ctx->now_ms);
+        standby_reply(ctx->reply, &record, ctx->keyspace, ctx->now_ms);
     }
 }
 
@@ -124,14 +124,14 @@ bool standby_advance(struct command_ctx *ctx)
         return false;
     }
     if (next.applier != last.applier) {
-        return args_refuse(ctx, "ERR another applier has taken over this standby");
+        return args_refuse(ctx, standby_has_rival);
     }
     if (next.sequence == last.sequence) {
         reply_ok(ctx->reply); /* a repetition */
         return false;
     }
     if (next.sequence != last.sequence + 1) {
-        return args_refuse(ctx, "ERR these changes do not follow the standby's position");
+        return args_refuse(ctx, standby_has_gap);
     }
     next.is_move = last.is_move;
     record_put(ctx, &next, stride_of(ctx->keyspace, &last, &next));

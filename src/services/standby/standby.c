@@ -12,6 +12,8 @@
 const char standby_read_only[] = "READONLY You can't write against a standby cluster.";
 const char standby_loading[] = "LOADING the standby has only a part of its base or of a commit";
 const char standby_is_none[] = "ERR this cluster is not a standby";
+const char standby_has_rival[] = "ERR another applier has taken over this standby";
+const char standby_has_gap[] = "ERR these changes do not follow the standby's position";
 
 /* ── records ─────────────────────────────────────────────────────────────────────────────────── */
 
@@ -117,10 +119,11 @@ uint64_t standby_lag_ms(const struct standby_record *record, uint64_t now_ms)
     return record->state != STANDBY_NONE && now_ms > record->time_ms ? now_ms - record->time_ms : 0;
 }
 
-void standby_reply(struct reply *reply, const struct standby_record *record, uint64_t now_ms)
+void standby_reply(struct reply *reply, const struct standby_record *record,
+                   const struct keyspace *keyspace, uint64_t now_ms)
 {
     char text[POSITION_TEXT_BYTES];
-    reply_map(reply, record->state == STANDBY_NONE ? 1 : 8);
+    reply_map(reply, record->state == STANDBY_NONE ? 1 : 9);
     reply_field_text(reply, "state", standby_state_name(record->state));
     if (record->state == STANDBY_NONE) {
         return;
@@ -133,6 +136,7 @@ void standby_reply(struct reply *reply, const struct standby_record *record, uin
     reply_field_integer(reply, "applier", record->applier);
     reply_field_integer(reply, "sequence", record->sequence);
     reply_field_integer(reply, "move", record->is_move);
+    reply_field_integer(reply, "groups", keyspace->count / keyspace_group_width(keyspace));
 }
 
 /* ── who may read and write ──────────────────────────────────────────────────────────────────── */

@@ -65,7 +65,8 @@ const char *standby_state_name(enum standby_state state);
 enum standby_state standby_state_find(struct slice name);
 uint64_t standby_lag_ms(const struct standby_record *record, uint64_t now_ms);
 /* The map that STANDBY STATUS answers. */
-void standby_reply(struct reply *reply, const struct standby_record *record, uint64_t now_ms);
+void standby_reply(struct reply *reply, const struct standby_record *record,
+                   const struct keyspace *keyspace, uint64_t now_ms);
 
 /* Whether a standby answers this request with standby_read_only. */
 bool standby_refuses(const struct command *command, uint32_t argc, const struct slice *argv);
@@ -87,3 +88,5 @@ MUST_USE bool standby_advance(struct command_ctx *ctx);
 extern const char standby_read_only[];
 extern const char standby_loading[];
 extern const char standby_is_none[];
+extern const char standby_has_gap[];
+extern const char standby_has_rival[];

@@ -177,7 +177,7 @@ void status_write(struct host *host, const char *trouble, struct buffer *out)
     reply_field_integer(&reply, "time_ms", now.facts.now_ms);
     reply_field_integer(&reply, "uptime_seconds", (now.facts.now_ms - now.facts.started_ms) / 1000);
     reply_text(&reply, "standby");
-    standby_reply(&reply, reading_standby(&now), now.facts.now_ms);
+    standby_reply(&reply, reading_standby(&now), now.host->keyspace, now.facts.now_ms);
     nodes_write(&reply, host);
     partitions_write(&reply, host);
     moves_write(&reply, host);
