@@ -11,6 +11,7 @@
 #include "answer/trace.h"
 #include "answer/watching.h"
 #include "base/assert.h"
+#include "base/hash.h"
 
 enum { CAPTURED_KEPT_BYTES = 1 << 20 }; /* a larger scratch buffer is given back to the heap */
 
@@ -69,7 +70,9 @@ static void passed_close(struct answers *answers, const struct asker *asker,
         .resp.size = answers->passed.size - start,
         .gaps = answers->capture.gaps,
         .is_bulky = command != NULL && (command->flags & COMMAND_KEYSPACE) != 0,
+        .is_result = answers->is_result,
     };
+    answers->is_result = false;
     memcpy(answers->passed.data + answers->passed_open, &head, sizeof(head));
 }
 
@@ -250,6 +253,20 @@ uint64_t asker_ticket(const struct asker *asker)
     struct asker whole = asker_outermost(asker);
     /* A taker works for a barrier, which is its connection's last request. */
     return whole.kind == ASKER_CLIENT ? whole.client.ticket : conn_tickets(asker_conn(asker)) - 1;
+}
+
+uint64_t asker_seed(const struct answers *answers, const struct asker *asker)
+{
+    const struct conn *conn = asker_conn(asker);
+    uint64_t words[2] = { 0 };
+    if (conn != NULL) {
+        words[0] = ~conn_id(conn); /* No link has such a number. */
+        words[1] = asker_ticket(asker);
+    } else if (asker->kind == ASKER_REMOTE) {
+        words[0] = asker->remote.link;
+        words[1] = asker->remote.request;
+    }
+    return hash_bytes(words, sizeof(words), answers->seed) | 1;
 }
 
 bool asker_drops(const struct asker *asker, struct conn_wait wait)

@@ -77,6 +77,7 @@ struct passed_answer {
     struct slice resp; /* valid until the next answer begins */
     struct gap *gaps;  /* for its marks; the taker's */
     bool is_bulky;     /* asked of whole partitions: as large as the data */
+    bool is_result;    /* See answer_mark_result. */
     /* This is no answer but word from answer_announce_repeated, and `resp` has the keys. */
     bool announces_repeated;
 };
@@ -88,6 +89,8 @@ struct answers {
     size_t passed_open;     /* where the one that is open begins */
     struct buffer captured; /* an answer in RESP3 that is not for a client of ours */
     bool may_lend;          /* answers of ASKER_REMOTE may have gaps */
+    bool is_result;         /* The next answer of ASKER_REMOTE is marked as a result. */
+    uint64_t seed;          /* This random number goes into every asker_seed. */
     struct reply capture;
     struct reply *reply; /* the one that is open; NULL: none */
 };
@@ -116,6 +119,13 @@ void answer_replay(struct answers *answers, const struct asker *asker,
 void answer_replay_gaps(struct answers *answers, const struct asker *asker,
                         const struct command *command, struct slice resp, uint64_t version,
                         struct gap *gaps);
+/* The asker's answer, which ends next, is a *result*: the reply of a read that has run, or what the
+ * sessions keep of a write.  A node takes an error without this mark for a refusal if it begins
+ * like one, and a script may return any error. */
+static inline void answer_mark_result(struct answers *answers, const struct asker *asker)
+{
+    answers->is_result = asker->kind == ASKER_REMOTE;
+}
 /* Tells a node that asks that its write was carried out before (db/changed_keys.h has the list). */
 void answer_announce_repeated(struct answers *answers, const struct asker *asker,
                               struct slice changed_keys);
@@ -131,6 +141,8 @@ bool asker_is_next(const struct asker *asker);
 bool asker_has_its_turn(const struct asker *asker);
 /* Returns the place of the request among those of its connection, which it has to have. */
 uint64_t asker_ticket(const struct asker *asker);
+/* Returns a random number that stays the same for one request.  It is never 0. */
+uint64_t asker_seed(const struct answers *answers, const struct asker *asker);
 /* conn_drops for the client behind the request.  Another node decides that for its own. */
 bool asker_drops(const struct asker *asker, struct conn_wait wait);
 /* The request is going to be answered with this error.  A client that is gone does not learn that

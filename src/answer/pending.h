@@ -34,6 +34,7 @@ struct late_request {
     bool is_spare;       /* of the size that struct late_spares keeps */
     uint32_t partition;
     uint64_t since_ms; /* shard time at which it came */
+    uint64_t seed;     /* A script or transaction has this (request_seed); all others have 0. */
     struct late_request *next;
     /* A deposed leader needs these to forward the request (replication/orphans.h): its partition or
      * group, and the client and number of an idempotent request, or 0. */
@@ -78,6 +79,7 @@ struct pending {
     enum pending_kind kind;
     bool is_partial;            /* a part of a split command, and not its last one */
     bool is_orphan;             /* see replication/orphans.h */
+    bool is_result;             /* A known answer gets answer_mark_result. */
     uint16_t place;             /* PENDING_WRITE: among the commands that share its entry */
     struct slowlog_args *typed; /* PENDING_WRITE: as meter_type made it; owned */
     struct asker asker;

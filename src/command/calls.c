@@ -114,6 +114,14 @@ void words_begin_bundle(struct words *words, struct arena *arena, enum bundle_ki
     words_add(words, slice_from(""));
 }
 
+void words_set_seeds(struct words *words, struct slice seeds)
+{
+    enum { SEEDS_AT = 4 };
+    ASSERT(exec_bundle_kind(words->argc, words->argv) != BUNDLE_NONE);
+    words_add_copy(words, seeds);
+    words->argv[SEEDS_AT] = words->argv[--words->argc];
+}
+
 void words_add_stop(struct words *words)
 {
     words_add_number(words, 1);

@@ -19,9 +19,10 @@
  * (request/front/run.c).  It ends before such a call that finds nothing, and before any call for
  * whose key a client waits.  It answers with the replies up to there, and is never logged as it is.
  *
- * An EXEC that begins with the *mark* \0 \0, a kind and an empty word is a *bundle*: requests of
+ * An EXEC that begins with the *mark* \0 \0, a kind and one more word is a *bundle*: requests of
  * one pipeline (see bundle.c in txn/).  It is never logged as it is either.  If a script is
  * stopped or the bundle gets too long, nothing is done; the error has that call's number, or 0.
+ * The last word of the mark is empty, or from cluster version 0.8 on has a u64 seed for each call.
  *
  * Read next: cmd_transaction.c (running them), request/front/multi.c (MULTI ... EXEC).
  */
@@ -47,6 +48,18 @@ struct call {
     uint32_t argc;
     const struct slice *argv;
 };
+
+/* Scripts and transactions draw the same chances in every run (request_seed). */
+static inline bool command_keeps_seed(const struct command *command)
+{
+    return (command->flags & (COMMAND_SCRIPT | COMMAND_TRANSACTION)) != 0;
+}
+
+/* Returns the seed of a transaction's call.  The calls count from 1, without conditions. */
+static inline uint64_t call_seed(uint64_t exec_seed, uint32_t number)
+{
+    return exec_seed + number * UINT64_C(0x9E3779B97F4A7C15);
+}
 
 /* Reads the call whose number of words is argv[*at] and moves *at behind it; the first is at 1.
  * False: there is none there. */
@@ -120,6 +133,8 @@ enum bundle_kind {
     BUNDLE_APART, /* it may hold up others */
 };
 void words_begin_bundle(struct words *words, struct arena *arena, enum bundle_kind kind);
+/* Copies the seeds into the mark, when all calls are added. */
+void words_set_seeds(struct words *words, struct slice seeds);
 /* Of any EXEC. */
 static inline enum bundle_kind exec_bundle_kind(uint32_t argc, const struct slice *argv)
 {

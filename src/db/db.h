@@ -21,6 +21,9 @@ static inline uint64_t db_expired_ms(const struct command_ctx *ctx)
 {
     return UNLIKELY(ctx->keeps_expired) ? 0 : ctx->now_ms;
 }
+
+/* Returns the seed from which the command is about to choose something by chance. */
+uint64_t db_draw(const struct command_ctx *ctx);
 /* An entry to read.  NULL when missing or expired.  Counts a hit or a miss in reads. */
 const struct kv_entry *db_read(struct command_ctx *ctx, struct slice key);
 /* The same without counting (writes looking at what was there). */

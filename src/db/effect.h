@@ -134,6 +134,8 @@ struct effects {
     bool may_draft, fills_versions;
     /* A script is to end as soon as it does more than read (partition/script_trials.h). */
     bool is_trial;
+    /* A command or script has used its seed to choose something. */
+    bool has_drawn;
     /* A script that publishes sets is_outside instead (request/common/independent.h). */
     bool is_independent;
     /* The request copies a read that has run already.  So it tells nobody of missing keys, and a

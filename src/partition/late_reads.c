@@ -53,7 +53,8 @@ static bool answer(struct shard *shard, const struct replica *replica, const str
     struct reply *reply = answer_begin(&shard->answers, &late->asker);
     uint64_t start_ns = is_timed ? io_clock_ns(shard->io) : 0;
     struct read_moment moment = { late_read_time_ms(shard, replica, late),
-                                  prng_next(&shard->prng) };
+                                  late->seed != 0 ? late->seed : prng_next(&shard->prng) };
+    answer_mark_result(&shard->answers, &late->asker);
     current_begin(&shard->current, &late->asker, /* origin= */ NULL, late->argc, late->argv);
     shard_run_read_as_of(shard, late->command, late->argc, late->argv, read->place, moment,
                          &shard->delta, reply);

@@ -320,7 +320,7 @@ static bool run_one(struct shard *shard, struct overlay_request *request, uint64
         .reply = &reply,
         .keyspace = &shard->keyspace,
         .now_ms = shard->now_ms,
-        .seed = prng_next(&shard->prng),
+        .seed = request->seed,
         .effects = effects,
         .stats = &shard->delta,
     };
@@ -549,7 +549,11 @@ static void answer(struct shard *shard, struct replica *replica, struct overlay_
         answer_announce_repeated(&shard->answers, &request->asker,
                                  slice_make(request->changed.bytes, request->changed.size));
     }
+    bool is_result = request->is_remembered || !request->is_write;
     if (!is_logged && is_sure && is_settled) {
+        if (is_result) {
+            answer_mark_result(&shard->answers, &request->asker);
+        }
         answer_replay(&shard->answers, &request->asker, request->sent.command,
                       buffer_slice(&request->answer), 0);
         buffer_free(&request->answer);
@@ -557,6 +561,7 @@ static void answer(struct shard *shard, struct replica *replica, struct overlay_
     }
     struct pending pending = {
         .kind = is_logged ? PENDING_EFFECTS : PENDING_ANSWER,
+        .is_result = is_result,
         .behind = is_settled ? 0 : replica->window_last,
         .asker = request->asker,
         .command = request->sent.command,

@@ -40,6 +40,7 @@ struct overlay_request {
     uint32_t home;                     /* with one: the partition that remembers it */
     struct spool *spool;               /* where large arguments lie; may be NULL */
     const struct preparsed *preparsed; /* of those; may be NULL */
+    uint64_t seed;                     /* Every run draws its chances from this. */
     uint32_t voided;                   /* how often its pieces have been void */
     /* Unless this is 0, the request may not publish, and may use only the keys that it declares and
      * those that match the independent patterns with this fingerprint. */

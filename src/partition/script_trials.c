@@ -118,7 +118,7 @@ static bool are_keys_settled(const struct shard *shard, const struct replica *re
 
 /* Returns true if the reply may be given. */
 static bool run(struct shard *shard, const struct replica *replica, const struct noop_write *script,
-                struct reply *reply)
+                uint64_t seed, struct reply *reply)
 {
     struct effects *effects = &shard->dropped;
     struct trial_guard trial = { { is_out_of_reach },
@@ -141,10 +141,12 @@ static bool run(struct shard *shard, const struct replica *replica, const struct
                                                        .reply = reply,
                                                        .keyspace = &shard->keyspace,
                                                        .now_ms = script->now_ms,
-                                                       .seed = prng_next(&shard->prng),
+                                                       .seed = seed,
                                                        .effects = effects,
                                                        .stats = &shard->delta });
-    bool is_void = effects->is_outside || effects->is_abandoned ||
+    bool is_drawn_anew = effects->has_drawn && !MUTANT(MUT_OLD_TRIAL_DRAWS) &&
+                         !feature_is_on(shard->keyspace.cluster_version, FEATURE_REQUEST_SEEDS);
+    bool is_void = effects->is_outside || effects->is_abandoned || is_drawn_anew ||
                    (effects_are_any(effects) && !MUTANT(MUT_TRIAL_DROPS_WRITE));
     bool is_good =
         !reply->is_error && seals_broken == broken && (!is_void || MUTANT(MUT_PCALL_SAVES_TRIAL));
@@ -168,7 +170,8 @@ bool script_trial_answer(struct shard *shard, const struct replica *replica,
     reply_begin_kept(&reply, &answer);
     bool is_good = !monitor_is_on(&shard->keyspace) &&
                    !kv_is_standby(shard->keyspace.partitions[replica->first]) &&
-                   are_keys_settled(shard, replica, call) && run(shard, replica, script, &reply);
+                   are_keys_settled(shard, replica, call) &&
+                   run(shard, replica, script, asker_seed(&shard->answers, client), &reply);
     uint64_t took_ns = io_clock_ns(shard->io) - start_ns;
     if (is_good && took_ns <= QUICK_NS) {
         record->backoff /= 2;

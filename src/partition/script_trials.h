@@ -8,7 +8,8 @@
  *   - changes a key, publishes, or meets an error;
  *   - calls a command about the node, such as TIME, whose answers would then come from two nodes;
  *   - meets a key that is locked, due, cold or in another group, or looks at all keys;
- *   - runs long.
+ *   - runs long;
+ *   - draws by chance, below cluster version 0.8.  The leader would not get the trial's seed.
  *
  * The call then goes to the leader as any write.  A trial never leaves its node, so it cannot
  * arrive a second time and write then.

@@ -83,6 +83,7 @@ void shard_init(struct shard *shard, struct io *io, uint64_t node, uint32_t part
     answers_init(&shard->answers, meter);
     shard->answers.tracer = tracer_new(io, meter);
     prng_init(&shard->prng, io_random(io));
+    shard->answers.seed = prng_next(&shard->prng);
     shard->run = hash_key(slice_make((char *)&shard->prng, sizeof(shard->prng)), hash_seed);
     shard->apply.stage = shard_stage_new();
     clocks_read(io, &shard->now_sampled_ns, &shard->now_ms);

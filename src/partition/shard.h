@@ -239,6 +239,11 @@ struct entry shard_entry_of_origin(const struct shard *shard, uint32_t partition
 /* Answers when the entry's partition remembers that its origin has sent the same before. */
 bool shard_answer_again(struct shard *shard, const struct entry *entry, const struct asker *asker,
                         const struct command *command);
+/* The same for a node's write that is logged in parts (shard_propose_split).  It answers only if
+ * every partition remembers its part. */
+bool shard_answer_parts_again(struct shard *shard, const struct request_origin *origin,
+                              const struct asker *asker, const struct command *command,
+                              uint32_t argc, const struct slice *argv);
 /* The version in the answer to a command that has run at this index; 0: there is none. */
 uint64_t shard_version_of(const struct shard *shard, uint32_t partition, uint64_t index,
                           struct slice answer);

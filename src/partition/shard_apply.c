@@ -452,6 +452,9 @@ static void answer_pending(struct shard *shard, const struct replica *replica,
         return;
     }
     ASSERT(pending->kind != PENDING_WRITE);
+    if (pending->is_result) {
+        answer_mark_result(&shard->answers, &pending->asker);
+    }
     answer_replay(&shard->answers, &pending->asker, pending->command, buffer_slice(pending->answer),
                   0);
     pending_free(pending);

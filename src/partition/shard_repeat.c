@@ -3,6 +3,8 @@
  */
 #include "partition/shard.h"
 
+#include "answer/gather.h"
+#include "base/mutant.h"
 #include "db/changed_keys.h"
 #include "storage/sessions/spill.h"
 
@@ -29,6 +31,7 @@ bool shard_answer_again(struct shard *shard, const struct entry *entry, const st
         }
         answer_announce_repeated(&shard->answers, asker, changed_keys_take(&answer));
         uint64_t index = sessions_command_index(&shard->sessions[entry->group], entry);
+        answer_mark_result(&shard->answers, asker);
         answer_replay(&shard->answers, asker, command, answer,
                       shard_version_of(shard, entry->group, index, answer));
         return true;
@@ -50,4 +53,29 @@ bool shard_answer_again(struct shard *shard, const struct entry *entry, const st
         break;
     }
     return false;
+}
+
+bool shard_answer_parts_again(struct shard *shard, const struct request_origin *origin,
+                              const struct asker *asker, const struct command *command,
+                              uint32_t argc, const struct slice *argv)
+{
+    const struct key_parts *parts =
+        key_parts_split(&shard->parts, &shard->keyspace, command, argc, argv);
+    for (uint32_t i = 0; i < parts->count; i++) {
+        struct slice answer;
+        if (sessions_look(&shard->sessions[parts->partitions[i]], origin->node, origin->boot,
+                          origin->seq, &answer) != SESSION_DONE ||
+            MUTANT(MUT_PARTS_LOSE_ANSWER)) {
+            return false;
+        }
+    }
+    uint32_t key_step = (uint32_t)command->key_step;
+    struct gather *gather = gather_new(asker, command, parts->count, /* order= */ NULL, 0);
+    for (uint32_t i = 0, start = 0; i < parts->count; start = parts->ends[i++]) {
+        struct entry entry = shard_entry_of_origin(shard, parts->partitions[i], origin);
+        struct asker part = gather_part(gather, i, (parts->ends[i] - start) / key_step);
+        bool is_answered = shard_answer_again(shard, &entry, &part, command);
+        ASSERT(is_answered);
+    }
+    return true;
 }

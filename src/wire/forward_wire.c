@@ -23,6 +23,7 @@ enum {
 };
 
 static const uint64_t SOURCE_LISTS_KEYS = UINT64_C(1) << 48; /* FEATURE_JUDGED_READS */
+static const uint64_t SOURCE_HAS_SEED = UINT64_C(1) << 49;   /* FEATURE_REQUEST_SEEDS */
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 
@@ -79,7 +80,8 @@ size_t forward_wire_request_write(const struct forward_wire_request *request, st
 {
     bool has_origin = request->origin.node != 0;
     uint64_t source = (uint64_t)request->independent_by << 16 | request->source |
-                      (request->lists_keys ? SOURCE_LISTS_KEYS : 0);
+                      (request->lists_keys ? SOURCE_LISTS_KEYS : 0) |
+                      (request->seed != 0 ? SOURCE_HAS_SEED : 0);
     ASSERT(call.size > 0);
     ASSERT(!has_origin || request->origin.floor <= request->origin.seq);
     store_u64(to, request->id);
@@ -98,6 +100,10 @@ size_t forward_wire_request_write(const struct forward_wire_request *request, st
         at = varint_write(at, request->origin.floor);
     }
     at = source != 0 ? varint_write(at, source) : at;
+    if (request->seed != 0) {
+        store_u64(at, request->seed);
+        at += 8;
+    }
     ASSERT(at - to <= FORWARD_WIRE_HEAD_BYTES_MAX);
     memcpy(at, call.data, call.size);
     return (size_t)(at - to) + call.size;
@@ -110,11 +116,9 @@ size_t forward_wire_answer_write(const struct forward_wire_answer *answer, char 
     if (answer->kind == FORWARD_ANSWER_REFUSED) {
         return 9;
     }
-    char *at = to + 9;
-    if (answer->applied > 0) {
-        to[8] = (char)((unsigned)answer->kind | FORWARD_ANSWER_APPLIED);
-        at = varint_write(at, answer->applied);
-    }
+    to[8] = (char)((unsigned)answer->kind | (answer->applied > 0 ? FORWARD_ANSWER_APPLIED : 0) |
+                   (answer->is_result ? FORWARD_ANSWER_RESULT : 0));
+    char *at = answer->applied > 0 ? varint_write(to + 9, answer->applied) : to + 9;
     return (size_t)(varint_write_sized(varint_write(at, answer->version), answer->resp) - to);
 }
 
@@ -153,6 +157,13 @@ bool forward_wire_request_read(struct slice *left, struct forward_wire_request *
     at = (flags & FLAG_HAS_SOURCE) != 0 ? varint_read_only(at, end, &source) : at;
     if (at == NULL) {
         return false;
+    }
+    if (UNLIKELY((source & SOURCE_HAS_SEED) != 0)) {
+        if (end - at < 8) {
+            return false;
+        }
+        out->seed = load_u64(at);
+        at += 8;
     }
     out->group = (uint32_t)group;
     out->is_shadow = has_origin && (flags & FLAG_WRITE) == 0;
@@ -251,12 +262,13 @@ bool forward_wire_answer_read(struct slice *left, struct forward_wire_answer *ou
     struct wire wire = wire_of(*left);
     *out = (struct forward_wire_answer){ .id = wire_fixed(&wire, 8) };
     uint8_t byte = (uint8_t)wire_fixed(&wire, 1);
-    unsigned kind = byte & ~(unsigned)FORWARD_ANSWER_APPLIED;
+    unsigned kind = byte & ~(unsigned)(FORWARD_ANSWER_APPLIED | FORWARD_ANSWER_RESULT);
     if (wire.has_failed || kind >= FORWARD_ANSWER_KINDS) {
         return false;
     }
     out->kind = (enum forward_answer_kind)kind;
-    out->applied = kind != byte ? wire_number(&wire) : 0;
+    out->applied = (byte & FORWARD_ANSWER_APPLIED) != 0 ? wire_number(&wire) : 0;
+    out->is_result = (byte & FORWARD_ANSWER_RESULT) != 0;
     if (out->kind != FORWARD_ANSWER_REFUSED) {
         out->version = wire_number(&wire);
         out->resp = wire_text(&wire);

@@ -28,6 +28,10 @@
  * independent (request/common/independent.h).  With the next bit, a read asks for an answer of the
  * kind FORWARD_ANSWER_REPEATED that has the keys which it has used without declaring them.
  *
+ * From cluster version 0.8 on, the bit after that says that a u64 follows `source`: the seed of a
+ * script or transaction.  And FORWARD_ANSWER_RESULT beside the kind marks an error as the request's
+ * own result.
+ *
  * The reply may have marks of gaps (loans.h) when the id has the bit REQUEST_TAKES_GAPS.
  *
  * Readers take untrusted bytes.  Read next: forward.h.
@@ -50,6 +54,7 @@ struct forward_wire_request {
     bool precedes_overlay;        /* likewise; from 0.5 on */
     uint16_t source;              /* request.source */
     uint32_t independent_by;      /* request.independent_by; from 0.7 on */
+    uint64_t seed;                /* request.seed; from 0.8 on */
     bool is_renewed;              /* the first of its group since one was refused or sent again */
     bool is_step;                 /* its call is EXEC with one argument, a step (wire/step.h) */
     struct request_origin origin; /* node 0: none; else floor <= seq */
@@ -63,7 +68,7 @@ struct forward_wire_call {
     struct spool *spool; /* where large arguments lie; may be NULL */
 };
 
-enum { FORWARD_WIRE_HEAD_BYTES_MAX = 8 + 10 + 10 + 1 + 8 + 3 * 10 + 7 };
+enum { FORWARD_WIRE_HEAD_BYTES_MAX = 8 + 10 + 10 + 1 + 8 + 3 * 10 + 8 + 8 };
 
 size_t forward_wire_call_size(const struct command *command, uint32_t argc,
                               const struct slice *argv);
@@ -99,6 +104,7 @@ enum forward_answer_kind {
     FORWARD_ANSWER_LAST,     /* the end of one in parts */
     FORWARD_ANSWER_REFUSED,  /* surely not done */
     FORWARD_ANSWER_REPEATED, /* the answer that follows is that of an earlier sending */
+    FORWARD_ANSWER_FINDINGS, /* It answers an inquiry (inquiry_wire.h). */
     FORWARD_ANSWER_KINDS,
 };
 
@@ -106,6 +112,7 @@ enum {
     FORWARD_TAKES_APPLIED = 1 << 0,  /* a flag of the frame */
     FORWARD_TAKES_REPEATED = 1 << 1, /* likewise */
     FORWARD_ANSWER_APPLIED = 1 << 4, /* beside the kind */
+    FORWARD_ANSWER_RESULT = 1 << 5,  /* likewise, from cluster version 0.8 on */
 };
 
 struct forward_wire_answer {
@@ -114,6 +121,7 @@ struct forward_wire_answer {
     uint64_t version;
     uint64_t applied;  /* of the group's log, by who answers; 0: not said */
     struct slice resp; /* not checked */
+    bool is_result;    /* The error is no refusal, whatever it says (answer_mark_result). */
 };
 
 enum { FORWARD_WIRE_ANSWER_HEAD_BYTES_MAX = 8 + 1 + 3 * 10 };

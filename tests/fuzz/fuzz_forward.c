@@ -5,6 +5,7 @@
  * written and read again; a reply that was measured can be replayed in every protocol.
  */
 #include "wire/dictionary.h"
+#include "wire/inquiry_wire.h"
 
 #include "base/assert.h"
 #include "base/mem.h"
@@ -48,7 +49,7 @@ static void request_again(const struct forward_wire_request *request,
     ASSERT(request_read.id == request->id && request_read.group == request->group);
     ASSERT(request_read.term == request->term && request_read.is_write == request->is_write);
     ASSERT(request_read.follows_writes == request->follows_writes);
-    ASSERT(request_read.is_renewed == request->is_renewed);
+    ASSERT(request_read.is_renewed == request->is_renewed && request_read.seed == request->seed);
     ASSERT(memcmp(&request_read.origin, &request->origin, sizeof(request->origin)) == 0);
     calls_compare(call, &call_read);
     mem_free(args.argv);
@@ -116,6 +117,29 @@ static void answers_read(struct slice left)
     }
 }
 
+/* Whatever is read takes as many bytes when it is written again. */
+static void inquiry_read(struct slice all)
+{
+    struct buffer again = { 0 };
+    struct inquiry_head head;
+    struct slice left = all;
+    if (inquiry_wire_head_read(&left, &head)) {
+        inquiry_wire_head_append(&again, &head);
+        ASSERT(again.size == all.size - left.size);
+        for (struct inquired_write write; inquiry_wire_write_read(&left, &write);) {
+            inquiry_wire_write_append(&again, &write);
+            ASSERT(again.size == all.size - left.size);
+        }
+    }
+    again.size = 0;
+    left = all;
+    for (struct finding finding; inquiry_wire_finding_read(&left, &finding);) {
+        inquiry_wire_finding_append(&again, finding);
+        ASSERT(again.size == all.size - left.size);
+    }
+    buffer_free(&again);
+}
+
 static void value_read(struct slice resp)
 {
     size_t size = reply_value_size(resp);
@@ -155,6 +179,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         break;
     case 1:
         answers_read(input);
+        inquiry_read(input);
         break;
     default:
         value_read(input);

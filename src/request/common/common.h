@@ -4,6 +4,7 @@
 #pragma once
 
 #include "answer/trace.h"
+#include "base/mutant.h"
 #include "command/calls.h"
 #include "replication/consensus.h"
 #include "request/common/dispatch.h"
@@ -111,6 +112,18 @@ static inline bool request_is_pop(const struct request *request)
     return UNLIKELY((request->command->flags & (COMMAND_POPS | COMMAND_TRANSACTION)) != 0) &&
            request->origin.node == 0 &&
            (command_effect(request->command, request->argc, request->argv) & COMMAND_POPS) != 0;
+}
+
+/* A script or transaction may run several times: as a trial, again after a lock, or in another
+ * group.  Whether it does can depend on what it has drawn by chance, so fresh draws would skew its
+ * odds.  Therefore every run gets the same seed, which follows from the request's place on its
+ * connection.  The request has to be open. */
+static inline uint64_t request_seed(struct shard *shard, const struct request *request)
+{
+    if (!command_keeps_seed(request->command) || MUTANT(MUT_EACH_RUN_DRAWS)) {
+        return prng_next(&shard->prng);
+    }
+    return request->seed != 0 ? request->seed : asker_seed(&shard->answers, &request->asker);
 }
 
 /* See services/sizes.h. */

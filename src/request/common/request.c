@@ -192,6 +192,7 @@ void request_open(const struct dispatch *dispatch, struct request *request, bool
     request->is_logged_read = request->is_shadow = request->lists_keys = false;
     request->is_pop = request->is_resp = request->is_step = request->frees_locks = false;
     request->source = 0;
+    request->seed = 0;
 }
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
@@ -214,7 +215,15 @@ void read_now(struct dispatch *dispatch, struct request *request)
     bool is_metered = meter_times_alone(shard->meter, command) && !is_part;
     uint64_t start_ns = is_metered ? io_clock_ns(shard->io) : 0;
     struct reply *reply = request_reply_begin(dispatch, request);
-    shard_run_read(shard, command, request->argc, request->argv, request->place, reply);
+    if (UNLIKELY(request->has_asker && request->asker.kind == ASKER_REMOTE) &&
+        command_keeps_seed(command)) {
+        struct read_moment moment = { shard->now_ms, request_seed(shard, request) };
+        shard_run_read_as_of(shard, command, request->argc, request->argv, request->place, moment,
+                             &shard->delta, reply);
+        answer_mark_result(&shard->answers, &request->asker);
+    } else {
+        shard_run_read(shard, command, request->argc, request->argv, request->place, reply);
+    }
     request_reply_end(dispatch, request, reply);
     request->has_run = !is_metered;
     if (is_metered) {
@@ -228,6 +237,9 @@ struct late_request *request_late(const struct dispatch *dispatch, struct reques
     struct late_request *late = late_request_share(request_asker(request), request->command,
                                                    request->argc, request->argv, request->spool);
     late->scope = request->scope;
+    late->seed = request->command != NULL && UNLIKELY(command_keeps_seed(request->command))
+                     ? request_seed(dispatch->shard, request)
+                     : 0;
     late->since_ms = dispatch->shard->now_ms;
     late->is_part = request->place.is_known && request->command != NULL &&
                     (request->command->flags & COMMAND_KEYSPACE) != 0;

@@ -61,6 +61,10 @@ static bool kept_answered(struct forward *forward, struct kept *kept, struct sli
         LIKELY(gaps == 0)
             ? NULL
             : loans_borrow(&forward->loans, forward->answering_link, answer->id, gaps);
+    if (UNLIKELY(kept->group->requests.next != &kept->in_group) && kept->request.is_write &&
+        kept->request.follows_writes && resp.data[0] != '-' && !asker_has_its_turn(&asker)) {
+        inquiry_note_answered(kept);
+    }
     if (UNLIKELY(kept->may_expose)) {
         held_note_answer(forward, kept, answer->id, resp);
     }
@@ -68,6 +72,9 @@ static bool kept_answered(struct forward *forward, struct kept *kept, struct sli
         held_keep(forward, kept, resp, version, borrowed);
     } else {
         forward_settle(forward, kept);
+        if (UNLIKELY(answer->is_result)) { /* It may be another node's request that waited here. */
+            answer_mark_result(forward->answers, &asker);
+        }
         answer_replay_gaps(forward->answers, &asker, command, resp, version, borrowed);
     }
     buffer_free(&partial);
@@ -135,8 +142,10 @@ static bool awaits_changed_keys(const struct forward *forward, const struct kept
 static bool answer_take_whole(struct forward *forward, struct kept *kept,
                               const struct forward_wire_answer *answer)
 {
-    bool is_away = forward_is_turned_away(answer->resp);
-    bool is_settled = kept->request.is_write && !is_away && !error_begins(answer->resp, "UNKNOWN");
+    bool is_result = answer->is_result && !MUTANT(MUT_RESULT_JUDGED_BY_TEXT);
+    bool is_away = !is_result && forward_is_turned_away(answer->resp);
+    bool is_settled =
+        kept->request.is_write && !is_away && (is_result || !error_begins(answer->resp, "UNKNOWN"));
     if (answer->id != kept->id && (!is_settled || awaits_changed_keys(forward, kept))) {
         if (is_away) {
             kept_refused(forward, answer->id);
@@ -156,10 +165,11 @@ static bool answer_take_whole(struct forward *forward, struct kept *kept,
     if (UNLIKELY(kept->request.is_pop && !is_settled) && pop_must_ask_again(kept, answer->resp)) {
         reads_behind_forget(kept);
         kept_rewind(forward, kept);
+        kept_group_inquire(forward, kept->group);
         return true;
     }
-    bool says_undone =
-        is_away || (!kept->request.is_step && error_is(answer->resp, spoiled_try_again));
+    bool says_undone = is_away || (!is_result && !kept->request.is_step &&
+                                   error_is(answer->resp, spoiled_try_again));
     if (UNLIKELY(kept->request.is_logged_read) && error_begins(answer->resp, "UNKNOWN")) {
         kept_fail(forward, kept, READ_LOST_ITS_PLACE);
         return true;
@@ -189,6 +199,9 @@ static bool answer_take_repeated(struct forward *forward, struct kept *kept, str
 
 static bool answer_take(struct forward *forward, const struct forward_wire_answer *answer)
 {
+    if (UNLIKELY(answer->kind == FORWARD_ANSWER_FINDINGS)) {
+        return inquiry_findings_take(forward, answer);
+    }
     struct kept *kept = kept_find(forward, answer->id);
     if (kept == NULL) {
         return true; /* settled before */
@@ -204,6 +217,7 @@ static bool answer_take(struct forward *forward, const struct forward_wire_answe
     case FORWARD_ANSWER_PART:
     case FORWARD_ANSWER_LAST:
         break;
+    case FORWARD_ANSWER_FINDINGS:
     case FORWARD_ANSWER_KINDS:
         return false;
     }

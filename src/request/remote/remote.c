@@ -110,6 +110,7 @@ static bool request_run(struct forward *forward, uint64_t link,
         .independent_by = request->independent_by,
         .is_step = request->is_step,
         .origin = request->origin,
+        .seed = request->seed,
     };
     /* The sender may have heard of the cluster's new version first. */
     bool is_early = remote.is_logged_read &&
@@ -244,6 +245,8 @@ void remote_on_frame(struct forward *forward, const struct peer_event *event, ui
         is_good = (event->is_outgoing ? forward_progress_take : arguments_take)(forward, event);
     } else if (event->frame_kind == PEER_FRAME_RELEASE && !event->is_outgoing) {
         is_good = forward_release_on_frame(forward, event->body);
+    } else if (event->frame_kind == PEER_FRAME_INQUIRY && !event->is_outgoing) {
+        is_good = inquired_answer(forward, event->link, event->number, event->body);
     } else {
         is_good = loans_on_frame(&forward->loans, event);
     }
@@ -283,6 +286,9 @@ void remote_flush(struct forward *forward, uint64_t now_ms)
 {
     forward_flush_begin(forward, now_ms);
     remote_unpark(forward);
+    if (UNLIKELY(forward->inquiry_ms <= now_ms)) {
+        inquiries_step(forward);
+    }
     for (struct request request; forward_own_next(forward, &request);) {
         forward_own_end(forward, &request, route_remote(forward->dispatch, &request));
     }

@@ -3,6 +3,8 @@
  *
  *   remote.c    frames; the requests of other nodes, and those that waited for this one to lead
  *   answered.c  a leader's answer: the request is settled, sent again, or planned again
+ *   inquiry.c   before writes are sent again, the leader is asked which of them have run
+ *   inquired.c  the leader answers that question
  *   deposed.c   what this node had under way as a leader is forwarded
  *   regroup.c   what is kept while the groups change is planned again
  */
@@ -10,6 +12,7 @@
 
 #include "request/exec/forward/forward.h"
 
+struct forward_wire_answer;
 struct kept;
 
 /* A frame of a CLIENT link. */
@@ -32,3 +35,13 @@ bool kept_has_strayed(struct forward *forward, struct kept *kept, struct slice r
 void remote_unpark(struct forward *forward);
 /* Returns the request as it was given to forward_send. */
 struct request kept_as_given(struct forward *forward, const struct kept *kept);
+/* Sends the inquiries that are due, and lets the groups go on that know enough. */
+void inquiries_step(struct forward *forward);
+/* Takes an answer of the kind FORWARD_ANSWER_FINDINGS.  Returns false if it is malformed. */
+MUST_USE bool inquiry_findings_take(struct forward *forward,
+                                    const struct forward_wire_answer *answer);
+/* The write has run, and is about to be settled before earlier requests of its connection. */
+void inquiry_note_answered(const struct kept *write);
+/* Answers an inquiry that `node` has sent over the link.  Returns false if it is malformed. */
+MUST_USE bool inquired_answer(struct forward *forward, uint64_t link, uint64_t node,
+                              struct slice body);

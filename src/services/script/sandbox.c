@@ -10,6 +10,8 @@
  */
 #include "services/script/interpreter.h"
 
+#include "db/db.h"
+
 #include <lualib.h>
 #include <math.h>
 
@@ -343,6 +345,9 @@ static int string_rep(lua_State *lua)
 static int math_random(lua_State *lua)
 {
     struct script_run *run = engine_of(lua)->run;
+    if (run->ctx != NULL) {
+        (void)db_draw(run->ctx); /* `random` began as that seed. */
+    }
     run->random = (run->random * UINT64_C(0x5DEECE66D) + 0xB) & ((UINT64_C(1) << 48) - 1);
     lua_Number share = (lua_Number)((run->random >> 17) % INT32_MAX) / INT32_MAX;
     int count = lua_gettop(lua);

@@ -12,6 +12,7 @@
  * Read next: calls.h (the arguments).
  */
 #include "base/assert.h"
+#include "base/endian.h"
 #include "base/mutant.h"
 #include "base/text.h"
 #include "base/varint.h"
@@ -98,15 +99,16 @@ static struct command_ctx call_ctx(const struct command_ctx *ctx, const struct c
         .version = ctx->version,
         .logged_under = ctx->logged_under,
         .keeps_expired = ctx->keeps_expired,
-        .seed = ctx->seed + number * UINT64_C(0x9E3779B97F4A7C15),
+        .seed = call_seed(ctx->seed, number),
         .effects = ctx->effects,
         .stats = ctx->stats,
         .arena = ctx->arena,
     };
 }
 
+/* `seeds` are those of a bundle, whose calls draw what they would draw in their own requests. */
 static void call_run(struct command_ctx *ctx, const struct call *call, uint32_t number,
-                     const struct catalog_calls *others)
+                     const struct catalog_calls *others, struct slice seeds)
 {
     if (call->is_reply) {
         reply_replay(ctx->reply, call->argv[1]);
@@ -122,6 +124,9 @@ static void call_run(struct command_ctx *ctx, const struct call *call, uint32_t 
     }
     struct command_ctx inner = call_ctx(ctx, call, number);
     inner.other_calls = others;
+    if (UNLIKELY(seeds.size >= number * sizeof(uint64_t)) && !MUTANT(MUT_BUNDLE_DRAWS)) {
+        inner.seed = load_u64(seeds.data + (number - 1) * sizeof(uint64_t));
+    }
     if (LIKELY(reply_size(ctx->reply) <= REPLY_VALUES_BYTES_MAX)) {
         remote_or_here(&inner);
         return;
@@ -166,7 +171,7 @@ COLD static void changes_run(struct command_ctx *ctx, uint32_t at,
         said.size = 0;
         reply_begin_kept(&reply, &said);
         if (!is_condition(&call)) {
-            call_run(&quiet, &call, at, others);
+            call_run(&quiet, &call, at, others, /* seeds= */ (struct slice){ 0 });
             reply_end(&reply);
         }
         reply.is_error = reply_error_text(&reply).size > 0; /* also within an array */
@@ -242,7 +247,7 @@ COLD static void run_until_stop(struct command_ctx *ctx, const struct catalog_ca
             continue;
         }
         reply_begin_kept(&reply, &said);
-        call_run(&kept, &call, count + 1, others);
+        call_run(&kept, &call, count + 1, others, /* seeds= */ (struct slice){ 0 });
         if (may_block && reply_is_null(&reply) && !MUTANT(MUT_RUN_NEVER_STOPS)) {
             said.size = reply.start;
             break;
@@ -296,14 +301,16 @@ void exec_command(struct command_ctx *ctx)
     reply_array(ctx->reply, answers);
     uint32_t number = 0;
     bool is_bundle = false;
+    struct slice seeds = { 0 };
     uint64_t began_ns = 0;
     for (uint32_t at = 1; calls_next(ctx->argc, ctx->argv, &at, &call);) {
         is_bundle |= call.is_mark;
+        seeds = UNLIKELY(call.is_mark) ? call.argv[2] : seeds;
         if (is_bundle && remote_of(ctx) != NULL) {
             remote_of(ctx)->later_us = number;
         }
         if (!is_condition(&call) && !call.is_mark) {
-            call_run(ctx, &call, ++number, &others);
+            call_run(ctx, &call, ++number, &others, seeds);
         }
         if (ctx->effects != NULL && UNLIKELY(ctx->effects->is_abandoned)) {
             reply_aborted(ctx->reply, is_bundle, number);

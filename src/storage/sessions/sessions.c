@@ -141,6 +141,14 @@ void sessions_note_entry(struct sessions *sessions, struct kv *kv, const struct 
     }
 }
 
+bool sessions_may_know(const struct sessions *sessions, uint64_t node, uint64_t boot, uint64_t seq)
+{
+    struct slice reply;
+    return sessions_look(sessions, node, boot, seq, &reply) != SESSION_NEW ||
+           (boot == SESSION_CLIENT_BOOT &&
+            clients_look_number(&sessions->clients, node, seq, &reply) != SESSION_NEW);
+}
+
 uint64_t sessions_command_index(const struct sessions *sessions, const struct entry *entry)
 {
     struct slice reply;

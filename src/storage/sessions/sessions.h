@@ -76,6 +76,9 @@ MUST_USE enum session_answer sessions_look_entry(const struct sessions *sessions
 void sessions_note_entry(struct sessions *sessions, struct kv *kv, const struct entry *entry,
                          struct slice reply);
 
+/* Returns false only if the write with this origin, of a node or a client, has not run here. */
+bool sessions_may_know(const struct sessions *sessions, uint64_t node, uint64_t boot, uint64_t seq);
+
 /* After SESSION_DONE: the index at which the write ran as a command.  It is 0 if its effects were
  * logged instead.  It is 0 as well for a result from a snapshot, so it is no replicated state. */
 uint64_t sessions_command_index(const struct sessions *sessions, const struct entry *entry);

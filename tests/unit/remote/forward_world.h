@@ -687,6 +687,37 @@ void route_split_again(struct dispatch *dispatch, const struct request *request,
     UNREACHABLE();
 }
 
+/* No request here has a connection, so none can be overtaken (tests/sim/overtaken_test.c). */
+void inquiries_step(struct forward *forward)
+{
+    (void)forward;
+    UNREACHABLE();
+}
+
+bool inquiry_findings_take(struct forward *forward, const struct forward_wire_answer *answer)
+{
+    (void)forward, (void)answer;
+    return true;
+}
+
+void inquiry_note_answered(const struct kept *write)
+{
+    (void)write;
+    UNREACHABLE();
+}
+
+bool inquired_answer(struct forward *forward, uint64_t link, uint64_t node, struct slice body)
+{
+    (void)forward, (void)link, (void)node, (void)body;
+    return false;
+}
+
+uint64_t asker_seed(const struct answers *answers, const struct asker *asker)
+{
+    (void)answers, (void)asker;
+    return 1;
+}
+
 /* ── the world ───────────────────────────────────────────────────────────────────────────────── */
 
 static struct world *world_new(uint64_t seed)

@@ -25,8 +25,9 @@
  * write with doubts may have been taken: when time is up its fate is unknown.  An id names the
  * request's slot, which it takes when it is first sent.  While all slots are taken it waits.
  *
- * Order of this file: life, keeping, routes, sending, refusals, the loop.
- * Read next: remote/answered.c, forward_leader.c (the other end of the link), forward_wire.h.
+ * Order of this file: life, keeping, routes, sending, the loop.
+ * Read next: forward_refusals.c, remote/answered.c, forward_leader.c (the other end of the link),
+ * forward_wire.h.
  */
 #include "request/exec/forward/forward_internal.h"
 
@@ -34,6 +35,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/order.h"
 #include "io/log.h"
 #include "replication/consensus.h"
 #include "request/common/common.h"
@@ -66,7 +68,7 @@ struct forward *forward_new(struct peers *peers, struct consensus *consensus,
     forward->node = node;
     forward->boot = boot;
     forward->timeout_ms = timeout_ms;
-    forward->release_ms = UINT64_MAX;
+    forward->release_ms = forward->inquiry_ms = UINT64_MAX;
     list_init(&forward->ages);
     forward->backdated_ms = UINT64_MAX;
     forward->overdue_end = &forward->ages;
@@ -264,6 +266,9 @@ void forward_enqueue(struct forward *forward, struct kept *kept)
     if (group->cursor == successor) {
         group->cursor = &kept->in_group;
     }
+    if (UNLIKELY(kept_is_ordered_doubt(kept))) { /* The groups have changed. */
+        kept_group_inquire(forward, group);
+    }
     forward->has_news = true;
     kept_group_route(forward, group);
 }
@@ -443,7 +448,7 @@ static bool group_window_is_open(const struct kept_group *group)
 static void group_place(struct forward *forward, struct kept_group *group)
 {
     struct list *list = NULL;
-    if (group->cursor != &group->requests &&
+    if (group->cursor != &group->requests && LIKELY(group->inquiry.state == INQUIRY_NONE) &&
         (group_window_is_open(group) || forward_may_overtake(forward, group))) {
         list = group->is_refused      ? &forward->refused
                : group->route != NULL ? &group->route->ready
@@ -460,6 +465,21 @@ static void group_place(struct forward *forward, struct kept_group *group)
     group->list = list;
 }
 
+void kept_group_inquire(struct forward *forward, struct kept_group *group)
+{
+    if (group->inquiry.state != INQUIRY_NONE) {
+        return;
+    }
+    for (struct list *at = group->cursor; at != &group->requests; at = at->next) {
+        if (kept_is_ordered_doubt(OWNER_OF(at, struct kept, in_group))) {
+            group->inquiry.state = INQUIRY_DUE;
+            forward->inquiry_ms = 0;
+            group_place(forward, group);
+            return;
+        }
+    }
+}
+
 /* All is to be sent again. */
 static void group_restart(struct forward *forward, struct kept_group *group)
 {
@@ -472,6 +492,8 @@ static void group_restart(struct forward *forward, struct kept_group *group)
     group->stalled_ms = forward->now_ms;
     group->is_refused = false;
     group->is_renewed = true;
+    group->inquiry = (struct inquiry){ .state = INQUIRY_NONE };
+    kept_group_inquire(forward, group);
     group_place(forward, group);
 }
 
@@ -589,6 +611,8 @@ static void kept_begin(struct forward *forward, struct kept *kept)
     }
     kept->not_before = kept->doubts == 0 ? sending_in(kept->id) : kept->not_before;
     kept->doubts++;
+    kept->fate = WRITE_FATE_UNKNOWN;
+    kept->sent_to = (uint16_t)group->number;
     kept->was_sent = kept->is_asked = true;
     kept_partial_free(forward, kept);
     group->cursor = kept->in_group.next;
@@ -635,8 +659,7 @@ static bool kept_goes_back(struct forward *forward, struct kept *kept)
     return true;
 }
 
-/* It tries again in a moment. */
-static void group_pause(struct forward *forward, struct kept_group *group)
+void kept_group_pause(struct forward *forward, struct kept_group *group)
 {
     if (!group->is_refused) {
         group->is_refused = true;
@@ -653,7 +676,7 @@ static struct kept *route_next(struct forward *forward, struct route *route)
         kept_group_route(forward, group);
         if (UNLIKELY(group->has_exposed) && group->list == &route->ready) {
             if (!reads_let_group_send(forward, group)) {
-                group_pause(forward, group);
+                kept_group_pause(forward, group);
             }
         } else if (group->list == &route->ready) {
             struct kept *kept = OWNER_OF(group->cursor, struct kept, in_group);
@@ -698,6 +721,10 @@ static size_t kept_write(struct forward *forward, struct kept *kept, char *to)
         .is_renewed = is_renewed,
         .origin = kept_origin(forward, kept),
     };
+    if (UNLIKELY(kept->request.seed != 0) &&
+        feature_is_on(forward->dispatch->shard->keyspace.cluster_version, FEATURE_REQUEST_SEEDS)) {
+        request.seed = kept->request.seed;
+    }
     group_place(forward, group);
     struct slice call = slice_make(kept->call, kept->call_size);
     return LIKELY(kept->code == NULL)
@@ -780,6 +807,7 @@ static void own_begin(struct forward *forward, struct kept *kept, struct request
     request->asker = trace_alias(forward->answers->tracer, &kept->request.asker,
                                  asker_remote(0, kept->id, request->scope));
     request->term = kept->group->term;
+    request->seed = kept->request.seed;
     request->origin = kept_origin(forward, kept);
 }
 
@@ -813,71 +841,7 @@ void forward_own_end(struct forward *forward, const struct request *request, enu
     group_place(forward, forward_group(forward, request->scope));
 }
 
-/* ── refusals ────────────────────────────────────────────────────────────────────────────────── */
-
-/* Puts it to the queue's end, as if it had just come: what was sent behind it is under way. */
-static void kept_requeue(struct forward *forward, struct kept *kept)
-{
-    struct kept_group *group = kept->group;
-    list_remove(&kept->in_group);
-    list_push(&group->requests, &kept->in_group);
-    kept->order = ++forward->arrivals;
-    kept->writes_before = group->writes++;
-    if (group->cursor == &group->requests) {
-        group->cursor = &kept->in_group;
-    }
-}
-
-void kept_rewind(struct forward *forward, struct kept *kept)
-{
-    struct kept_group *group = kept->group;
-    if (forward_is_under_way(kept) && group != &forward->parked) {
-        if (group->number == GROUP_META) {
-            kept_requeue(forward, kept);
-        } else {
-            reads_before_refusal(forward, group);
-            group->cursor = &kept->in_group;
-        }
-        group->is_renewed = true;
-        group_pause(forward, group);
-    }
-}
-
-void kept_refused(struct forward *forward, uint64_t id)
-{
-    struct kept *kept = kept_find(forward, id);
-    if (kept == NULL || kept->doubts == 0) {
-        return;
-    }
-    kept->doubts--;
-    forward->needs_review = true;
-    forward->stats.refused++;
-    if (id == kept->id) {
-        kept->is_asked = false;
-        kept_rewind(forward, kept);
-    }
-}
-
-bool forward_is_turned_away(struct slice resp)
-{
-    static const char *const words[] = { "NOQUORUM", "BUSY",        "OOM",
-                                         "MISCONF",  "CLUSTERDOWN", "LOADING" };
-    if (LIKELY(resp.size == 0 || resp.data[0] != '-')) {
-        return false;
-    }
-    for (size_t i = 0; i < ARRAY_COUNT(words); i++) {
-        if (error_begins(resp, words[i])) {
-            return true;
-        }
-    }
-    return false;
-}
-
-bool forward_leaves_open(struct slice resp)
-{
-    return forward_is_turned_away(resp) || error_begins(resp, "UNKNOWN") ||
-           error_begins(resp, "TRYAGAIN");
-}
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
 
 /* Lets refused groups try again. */
 static void refused_retry(struct forward *forward)
@@ -934,8 +898,6 @@ void forward_flush_end(struct forward *forward, uint64_t now_ms)
     loans_step(&forward->loans, now_ms);
 }
 
-/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
-
 bool forward_may_unpark(const struct forward *forward)
 {
     const struct list *parked = &forward->parked.requests;
@@ -954,7 +916,7 @@ uint64_t forward_deadline_ms(const struct forward *forward)
         forward_may_unpark(forward)) {
         return 0;
     }
-    uint64_t deadline_ms = forward->backdated_ms;
+    uint64_t deadline_ms = min_u64(forward->backdated_ms, forward->inquiry_ms);
     struct list *passed = forward->overdue_end;
     if (forward->now_ms < forward->expiry_rest_ms) {
         deadline_ms = forward->expiry_rest_ms < deadline_ms ? forward->expiry_rest_ms : deadline_ms;

@@ -20,7 +20,9 @@
  *
  * In order.  A request names the term in which we believe the receiver to lead; a node that does
  * not lead in exactly that term refuses.  So of two requests sent in one term either both are
- * taken, in order, or the later one is refused as well.
+ * taken, in order, or the later one is refused as well.  A leader may still answer one write with
+ * an error such as OOM, and run the next.  So before several writes of a connection are sent again,
+ * the leader is asked which of them have run (remote/inquiry.c).
  *
  * A request that is not settled in `request-timeout` is answered: NOQUORUM when it was never sent
  * or surely not done, UNKNOWN when it may still take effect.
@@ -58,6 +60,7 @@ struct spool;
 
 enum { PEER_FRAME_REQUESTS = 10, PEER_FRAME_ANSWERS = 11 };     /* kinds 10-19: CLIENT channel */
 enum { PEER_FRAME_RELEASE = 112 };                              /* likewise (forward_release.c) */
+enum { PEER_FRAME_INQUIRY = 113 };                              /* likewise (remote/inquiry.c) */
 enum { PEER_FRAME_ARGUMENTS = 110, PEER_FRAME_PROGRESS = 111 }; /* likewise (forward_long.c) */
 
 struct forward_stats {

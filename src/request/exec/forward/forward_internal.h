@@ -12,12 +12,20 @@
 #include "request/exec/forward/forward.h"
 #include "request/exec/forward/read_table.h"
 #include "services/table.h"
+#include "sharding/group_number.h"
 #include "wire/dictionary.h"
 
 enum {
     FORWARD_FRAME_BYTES = 256 << 10, /* a frame is closed when it has so much */
     POP_BUCKETS = 1024,
     SLOT_BITS = 20, /* of an id; the rest counts sendings */
+};
+
+/* What a leader has said about all sendings of a write so far (remote/inquiry.c). */
+enum write_fate {
+    WRITE_FATE_UNKNOWN,
+    WRITE_FATE_NOT_RUN,      /* None has run, and none ever will. */
+    WRITE_FATE_MAY_HAVE_RUN, /* The sessions have its answer, or cannot tell. */
 };
 
 /* A request that is not settled, and what is known of its sendings. */
@@ -43,6 +51,9 @@ struct kept {
     bool is_unplaced;    /* its groups have split, and it is parked as a whole (regroup.c) */
     bool may_expose;     /* a write that came behind an exposed read, or a shadow */
     bool is_judged;      /* an exposed read that is sent again (forward_held.c) */
+    bool is_passed;      /* A later write of its connection has run, and is settled. */
+    uint8_t fate;        /* This is an enum write_fate. */
+    uint16_t sent_to;    /* Its latest sending went to the group with this number. */
     uint64_t connection; /* tells its client's from others, also of another node; 0: it has none */
     uint64_t arrival;    /* as `order`, but it stays when the groups change */
     /* While it has doubts, no sending before this one has carried it out (sending_of). */
@@ -64,6 +75,18 @@ struct kept {
     char call[]; /* forward_wire_call_write */
 };
 
+/* A group sends nothing while it finds out which of its writes have run (remote/inquiry.c). */
+struct inquiry {
+    enum {
+        INQUIRY_NONE,
+        INQUIRY_DUE,   /* At `due_ms` the group asks, or goes on if it knows enough. */
+        INQUIRY_ASKED, /* It waits for the findings with this `id`, at most until `due_ms`. */
+    } state;
+    uint64_t id, due_ms;
+    /* The leader has put the last inquiry off until it has applied this index; 0: it has not. */
+    uint64_t after;
+};
+
 struct kept_group {
     uint32_t number;
     bool is_refused; /* waits until retry_ms */
@@ -83,6 +106,7 @@ struct kept_group {
     bool has_exposed;                     /* perhaps: reads (forward_reads.c), which wait ... */
     const struct route *awaited;          /* ... for word from this node; NULL: it is not known */
     uint64_t awaited_ms;                  /* ... until then */
+    struct inquiry inquiry;
     struct list in_list;
     struct list *list; /* where it is; NULL: nowhere */
 };
@@ -192,6 +216,7 @@ struct forward {
     struct loans loans;
     struct release *releases; /* owned: by partition; NULL until a long answer comes */
     uint64_t release_ms;      /* when they are looked at next; UINT64_MAX: none is due */
+    uint64_t inquiry_ms;      /* The next inquiry is due then; UINT64_MAX: none is. */
     uint64_t answering_link;  /* whose answers are being taken; 0: our own */
 
     struct command_args args; /* scratch of decoding */
@@ -243,6 +268,13 @@ static inline bool forward_is_under_way(const struct kept *kept)
     return kept->order < order;
 }
 
+/* It is a write of one of this node's connections, and may have been taken. */
+static inline bool kept_is_ordered_doubt(const struct kept *kept)
+{
+    return kept->doubts > 0 && kept->request.is_write && kept->connection != 0 && kept->id != 0 &&
+           kept->request.asker.kind != ASKER_REMOTE && kept->request.scope != GROUP_META;
+}
+
 static inline bool error_begins(struct slice resp, const char *word)
 {
     size_t size = strlen(word);
@@ -250,13 +282,10 @@ static inline bool error_begins(struct slice resp, const char *word)
            memcmp(resp.data + 1, word, size) == 0;
 }
 
-/* True for errors that say that a sending was not taken.  (Errors of the command itself are results
- * like any other: a repetition has the same.) */
-bool forward_is_turned_away(struct slice resp);
-/* The request and those behind it are sent again in a moment, unless they are about to be. */
-void kept_rewind(struct forward *forward, struct kept *kept);
-/* The sending with this id was surely not carried out. */
-void kept_refused(struct forward *forward, uint64_t id);
+/* The group sends again in a moment. */
+void kept_group_pause(struct forward *forward, struct kept_group *group);
+/* Writes in doubt are to be sent again, so the group first finds out which of them have run. */
+void kept_group_inquire(struct forward *forward, struct kept_group *group);
 /* Adds it if it is new. */
 struct route *forward_route_to(struct forward *forward, uint64_t number);
 /* It is the turn of a request that is parked. */
@@ -267,6 +296,15 @@ bool forward_may_unpark(const struct forward *forward);
 void forward_flush_begin(struct forward *forward, uint64_t now_ms);
 bool forward_own_next(struct forward *forward, struct request *out);
 void forward_flush_end(struct forward *forward, uint64_t now_ms);
+
+/* ── forward_refusals.c ──────────────────────────────────────────────────────────────────────── */
+
+/* True for errors that say that a sending was not taken, unless their answer `is_result`. */
+bool forward_is_turned_away(struct slice resp);
+/* The request and those behind it are sent again in a moment, unless they are about to be. */
+void kept_rewind(struct forward *forward, struct kept *kept);
+/* The sending with this id was surely not carried out. */
+void kept_refused(struct forward *forward, uint64_t id);
 
 /* ── forward_long.c ──────────────────────────────────────────────────────────────────────────── */
 
@@ -422,6 +460,9 @@ void forward_answers_take(struct forward *forward);
 /* Tells the asker, if it wants to know, that the answer to this request comes from the sessions. */
 void forward_announce_repeated(struct forward *forward, uint64_t link, uint64_t request,
                                struct slice changed_keys);
+/* Answers the inquiry with this id (wire/inquiry_wire.h). */
+void forward_answer_findings(struct forward *forward, uint64_t link, uint64_t inquiry,
+                             uint64_t after, struct slice findings);
 /* Sends the answers that fit. */
 void forward_answers_send(struct forward *forward);
 struct asking_link *forward_link_add(struct forward *forward, uint64_t link);

@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "io/log.h"
 #include "replication/consensus.h"
+#include "request/common/dispatch.h"
 #include "request/exec/forward/forward_internal.h"
 
 /* ── links ───────────────────────────────────────────────────────────────────────────────────── */
@@ -124,8 +125,8 @@ static void answer_put(struct forward *forward, struct asking_link *link,
     forward->has_news = true;
 }
 
-void forward_answer(struct forward *forward, uint64_t link, uint64_t request, struct slice resp,
-                    uint64_t version, uint64_t applied)
+static void reply_put(struct forward *forward, uint64_t link, uint64_t request, struct slice resp,
+                      uint64_t version, uint64_t applied, bool is_result)
 {
     enum { PART_BYTES = FORWARD_FRAME_BYTES - FORWARD_WIRE_ANSWER_HEAD_BYTES_MAX };
     struct asking_link *asking = forward_link_get(forward, link);
@@ -153,7 +154,17 @@ void forward_answer(struct forward *forward, uint64_t link, uint64_t request, st
     answer.resp = resp;
     answer.version = version;
     answer.applied = asking->takes_applied ? applied : 0;
+    answer.is_result =
+        UNLIKELY(is_result && resp.size > 0 && resp.data[0] == '-') &&
+        (link == 0 ||
+         feature_is_on(forward->dispatch->shard->keyspace.cluster_version, FEATURE_MARKED_RESULTS));
     answer_put(forward, asking, &answer);
+}
+
+void forward_answer(struct forward *forward, uint64_t link, uint64_t request, struct slice resp,
+                    uint64_t version, uint64_t applied)
+{
+    reply_put(forward, link, request, resp, version, applied, /* is_result= */ false);
 }
 
 /* So many bytes of answers that may be as large as the data are taken for the link; always less
@@ -194,8 +205,8 @@ void forward_answers_take(struct forward *forward)
             loans_lend(&forward->loans, answer.link, answer.request, answer.gaps);
         }
         const struct replica *replica = consensus_replica(forward->consensus, answer.group);
-        forward_answer(forward, answer.link, answer.request, answer.resp, answer.version,
-                       replica != NULL ? replica->applied : 0);
+        reply_put(forward, answer.link, answer.request, answer.resp, answer.version,
+                  replica != NULL ? replica->applied : 0, answer.is_result);
     }
     forward->answers->may_lend = forward->loans.lent.count < LOANS_MAX;
 }
@@ -208,6 +219,15 @@ bool forward_has_lent(const struct forward *forward)
 void forward_refuse(struct forward *forward, uint64_t link, uint64_t request)
 {
     struct forward_wire_answer answer = { .id = request, .kind = FORWARD_ANSWER_REFUSED };
+    answer_put(forward, forward_link_get(forward, link), &answer);
+}
+
+void forward_answer_findings(struct forward *forward, uint64_t link, uint64_t inquiry,
+                             uint64_t after, struct slice findings)
+{
+    struct forward_wire_answer answer = {
+        .id = inquiry, .kind = FORWARD_ANSWER_FINDINGS, .version = after, .resp = findings
+    };
     answer_put(forward, forward_link_get(forward, link), &answer);
 }
 

@@ -19,7 +19,7 @@
 #include "base/mem.h"
 #include "meta/members.h"
 #include "replication/consensus.h"
-#include "request/common/dispatch.h"
+#include "request/common/common.h"
 #include "services/table.h"
 
 enum {
@@ -102,6 +102,9 @@ struct kept *forward_kept_new(struct forward *forward, const struct request *req
                      .independent_by = request->independent_by,
                      .home = request->home < partitions ? request->home : partitions },
     };
+    if (UNLIKELY(command_keeps_seed(request->command)) && !request->is_step) {
+        kept->request.seed = request_seed(forward->dispatch->shard, request);
+    }
     kept->home_writes_before = home_writes(forward, kept);
     forward->home_writes[kept->request.home] += request->is_write;
     if (UNLIKELY(code != NULL)) {

@@ -106,11 +106,13 @@ bool leader_answer_again(struct dispatch *dispatch, const struct request *reques
 {
     struct shard *shard = dispatch->shard;
     struct request_origin origin = request->origin;
-    /* Of a command that is logged in parts, a partition knows only its own. */
-    if (origin.node == 0 ||
-        (request->scope >= GROUP_WIDE && (!leader_needs_overlay(shard, request) ||
-                                          request->command->spread == SPREAD_EVERYWHERE))) {
+    if (origin.node == 0) {
         return false;
+    }
+    if (request->scope >= GROUP_WIDE && !leader_needs_overlay(shard, request)) {
+        return request->command->spread == SPREAD_SPLIT && !origin_is_of_client(&origin) &&
+               shard_answer_parts_again(shard, &origin, &request->asker, request->command,
+                                        request->argc, request->argv);
     }
     shard_seal_origin(&origin, request->command, request->argc, request->argv);
     uint32_t home = request->scope < GROUP_WIDE

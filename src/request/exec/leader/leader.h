@@ -39,6 +39,12 @@ bool leader_serves(struct dispatch *dispatch, struct request *request);
  * there first. */
 void queue_pass_on(struct dispatch *dispatch, const struct replica *replica);
 
+/* Offers `withdraw` the askers of the group's queue that forwarding has brought.  If it returns
+ * true, it has seen to the answer, and that request never runs. */
+typedef bool queue_withdraw_fn(void *context, const struct asker *asker);
+void queue_withdraw(struct dispatch *dispatch, const struct replica *replica,
+                    queue_withdraw_fn *withdraw, void *context);
+
 /* Whether a transaction across groups (txn/txn.h) of this age has to let requests of the queue go
  * first, before it locks these keys. */
 bool queue_goes_first(struct dispatch *dispatch, const struct replica *replica, uint64_t stamp,

@@ -219,6 +219,31 @@ static void queue_give_back(struct dispatch *dispatch, uint32_t place)
     }
 }
 
+static void queue_sweep_of(struct dispatch *dispatch, const struct replica *replica)
+{
+    uint32_t place = 0;
+    while (dispatch->queues.busy[place] != replica->slot) {
+        place++;
+    }
+    queue_sweep(dispatch, place);
+}
+
+void queue_withdraw(struct dispatch *dispatch, const struct replica *replica,
+                    queue_withdraw_fn *withdraw, void *context)
+{
+    if (!queue_holds(dispatch, replica)) {
+        return;
+    }
+    struct request_queue *queue = &dispatch->queues.of[replica->slot];
+    for (struct queued *item = queue->first; item != NULL; item = item->next) {
+        if (!is_direct(item) && withdraw(context, &item->request->asker)) {
+            item->is_done = item->is_given_up = true;
+        }
+    }
+    queue->retry_ms = 0;
+    queue_sweep_of(dispatch, replica);
+}
+
 void queue_pass_on(struct dispatch *dispatch, const struct replica *replica)
 {
     struct request_queues *queues = &dispatch->queues;
@@ -232,11 +257,7 @@ void queue_pass_on(struct dispatch *dispatch, const struct replica *replica)
             forward_pass_on(dispatch, item->request);
         }
     }
-    uint32_t place = 0;
-    while (queues->busy[place] != replica->slot) {
-        place++;
-    }
-    queue_sweep(dispatch, place);
+    queue_sweep_of(dispatch, replica);
 }
 
 void queues_give_back(struct dispatch *dispatch)

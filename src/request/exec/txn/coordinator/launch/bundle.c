@@ -16,6 +16,7 @@
 #include "request/exec/txn/coordinator/launch/launch.h"
 
 #include "base/assert.h"
+#include "base/endian.h"
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/text.h"
@@ -163,11 +164,16 @@ static void on_answer(struct answer_taker *taker, struct slice resp)
 }
 
 static void bundle_add(struct bundle *bundle, struct txn_request *request, struct words *words,
-                       struct catalog_calls *codes)
+                       struct catalog_calls *codes, struct buffer *seeds)
 {
     struct txns *txns = bundle->txns;
+    bool is_exec = request->record->command->id == COMMAND_ID_exec;
     struct call call;
-    for (uint32_t at = 0; request_call_next(request->record, &at, &call); bundle->calls++) {
+    for (uint32_t at = 0, number = 1; request_call_next(request->record, &at, &call);
+         bundle->calls++, number++) {
+        char seed[sizeof(uint64_t)];
+        store_u64(seed, is_exec ? call_seed(request->seed, number) : request->seed);
+        buffer_append(seeds, seed, sizeof(seed));
         words_add_number(words, call.argc);
         for (uint32_t i = 0; i < call.argc; i++) {
             words_add(words, i == 1 ? catalog_share(codes, &call, words->arena) : call.argv[i]);
@@ -207,13 +213,19 @@ bool bundle_takes(struct txns *txns, struct txn_request *first)
                              .asker = { .kind = ASKER_TAKER, .taker = &bundle->taker } };
     struct words words;
     struct catalog_calls codes;
+    struct buffer seeds = { 0 };
     uint32_t count = 0;
     catalog_calls_init(&codes);
     words_begin_bundle(&words, &txns->bundles.arena, kind);
     for (struct txn_request *at = first; at != NULL && has_room(&words, &codes, at->record);
          at = next_of(at, &count) != NULL ? at->next : NULL) {
-        bundle_add(bundle, at, &words, &codes);
+        bundle_add(bundle, at, &words, &codes, &seeds);
     }
+    if (kind != BUNDLE_PLAIN &&
+        feature_is_on(txns->shard->keyspace.cluster_version, FEATURE_REQUEST_SEEDS)) {
+        words_set_seeds(&words, buffer_slice(&seeds));
+    }
+    buffer_free(&seeds);
     whole.argc = words.argc;
     whole.argv = words.argv;
     whole.wire_bytes = words.bytes;

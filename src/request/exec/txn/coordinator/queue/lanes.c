@@ -75,7 +75,7 @@ static struct txn_request *txn_request_new(struct txns *txns, struct request *re
         .answers_versions = answers_versions,
         .promotes = promotes,
         .is_first = reads_versions || has_call(record, COMMAND_ID_watch),
-        .seed = prng_next(&txns->shard->prng),
+        .seed = request_seed(txns->shard, record),
     };
     request->record->level = record->is_write ? record->level : CONSISTENCY_STRONG;
     request->has_waited = record->since_ms != 0;

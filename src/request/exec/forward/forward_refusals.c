@@ -1,0 +1,70 @@
+/*
+ * forward_refusals.c — a leader has not taken a request, so it is sent again with those behind it.
+ *
+ * Read next: forward.c, whose first comment explains the cursor.
+ */
+#include "request/exec/forward/forward_internal.h"
+
+/* Puts it to the queue's end, as if it had just come: what was sent behind it is under way. */
+static void kept_requeue(struct forward *forward, struct kept *kept)
+{
+    struct kept_group *group = kept->group;
+    list_remove(&kept->in_group);
+    list_push(&group->requests, &kept->in_group);
+    kept->order = ++forward->arrivals;
+    kept->writes_before = group->writes++;
+    if (group->cursor == &group->requests) {
+        group->cursor = &kept->in_group;
+    }
+}
+
+void kept_rewind(struct forward *forward, struct kept *kept)
+{
+    struct kept_group *group = kept->group;
+    if (forward_is_under_way(kept) && group != &forward->parked) {
+        if (group->number == GROUP_META) {
+            kept_requeue(forward, kept);
+        } else {
+            reads_before_refusal(forward, group);
+            group->cursor = &kept->in_group;
+        }
+        group->is_renewed = true;
+        kept_group_pause(forward, group);
+    }
+}
+
+void kept_refused(struct forward *forward, uint64_t id)
+{
+    struct kept *kept = kept_find(forward, id);
+    if (kept == NULL || kept->doubts == 0) {
+        return;
+    }
+    kept->doubts--;
+    forward->needs_review = true;
+    forward->stats.refused++;
+    if (id == kept->id) {
+        kept->is_asked = false;
+        kept_rewind(forward, kept);
+    }
+}
+
+bool forward_is_turned_away(struct slice resp)
+{
+    static const char *const words[] = { "NOQUORUM", "BUSY",        "OOM",
+                                         "MISCONF",  "CLUSTERDOWN", "LOADING" };
+    if (LIKELY(resp.size == 0 || resp.data[0] != '-')) {
+        return false;
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(words); i++) {
+        if (error_begins(resp, words[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool forward_leaves_open(struct slice resp)
+{
+    return forward_is_turned_away(resp) || error_begins(resp, "UNKNOWN") ||
+           error_begins(resp, "TRYAGAIN");
+}

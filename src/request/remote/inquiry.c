@@ -1,0 +1,293 @@
+/*
+ * inquiry.c — a write is not sent again if a later write of its connection has run without it.
+ *
+ * A leader may refuse one write of a pipeline, for lack of memory or for any other reason, and run
+ * the next.  The refusal leaves no trace.  If the answers are lost, a repetition of the refused
+ * write would look new, and would run after its successor.
+ *
+ * Only the sender knows which writes belong to one connection.  So before it repeats several of
+ * them, it stops sending to their group, and asks the leader which of them have run (inquired.c):
+ *
+ *   the write   a later one of its connection   what becomes of the write
+ *   has run     whatever                        it is sent again, and gets its first answer
+ *   has not     none has run                    it is sent again, and runs in its place
+ *   has not     one has run                     it is overtaken, and answered as not done
+ *
+ * The leader first refuses what still waits there of this node, and links deliver nothing of their
+ * predecessors.  So the findings stay true until a write is sent again.  Nothing is logged for
+ * them, and requests without a failure never come here.
+ *
+ * Two writes have an order only if they were sent to the same group.  After a split the later one
+ * may be parked for another group (regroup.c), whose leader is then asked as well.
+ *
+ * Order: the chains of writes, asking, the verdict, the loop.
+ */
+#include "request/remote/remote.h"
+
+#include "base/mutant.h"
+#include "partition/logged_reads.h"
+#include "partition/overlay.h"
+#include "replication/consensus.h"
+#include "request/common/common.h"
+#include "request/exec/forward/forward_internal.h"
+#include "wire/inquiry_wire.h"
+
+#include <stdlib.h>
+
+enum {
+    RETRY_MS = 2, /* An inquiry is repeated so long after it could not be sent or answered. */
+    OTHER_GROUP_MS = 250,  /* The leader of another group is asked again after so long. */
+    WRITES_MAX = 16 << 10, /* One inquiry names at most so many writes. */
+};
+
+static const char overtaken[] = "TRYAGAIN the write was not carried out, and a later request of "
+                                "this connection has overtaken it";
+
+/* ── chains ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* A chain is the writes in doubt that one connection has sent to one group, oldest first. */
+static bool is_same_chain(const struct kept *one, const struct kept *other)
+{
+    return one->connection == other->connection && one->sent_to == other->sent_to;
+}
+
+static int by_chain(const void *one, const void *other)
+{
+    const struct kept *a = *(const struct kept *const *)one;
+    const struct kept *b = *(const struct kept *const *)other;
+    if (a->connection != b->connection) {
+        return a->connection < b->connection ? -1 : 1;
+    }
+    return a->sent_to != b->sent_to ? (a->sent_to > b->sent_to) - (a->sent_to < b->sent_to)
+                                    : (a->arrival > b->arrival) - (a->arrival < b->arrival);
+}
+
+static void writes_collect(struct kept_group *group, struct buffer *writes)
+{
+    for (struct list *at = group->requests.next; at != &group->requests; at = at->next) {
+        struct kept *kept = OWNER_OF(at, struct kept, in_group);
+        if (kept_is_ordered_doubt(kept)) {
+            buffer_append(writes, &kept, sizeof(struct kept *));
+        }
+    }
+}
+
+/* These are the chains that hold a group up, one after the other. */
+struct chains {
+    struct buffer memory; /* owned */
+    struct kept **writes;
+    size_t count;
+};
+
+/* Leaves out the chains that have no write in the group, or in which nothing can be overtaken. */
+static struct chains chains_of(struct forward *forward, struct kept_group *group)
+{
+    struct chains chains = { 0 };
+    if (!feature_is_on(forward->dispatch->shard->keyspace.cluster_version, FEATURE_INQUIRY_FRAME)) {
+        return chains;
+    }
+    writes_collect(group, &chains.memory);
+    writes_collect(&forward->parked, &chains.memory);
+    size_t all = chains.memory.size / sizeof(struct kept *);
+    struct kept **writes = chains.writes = (void *)chains.memory.data;
+    if (all > 0) {
+        qsort(writes, all, sizeof(struct kept *), by_chain);
+    }
+    for (size_t first = 0, end = 0; first < all; first = end) {
+        bool is_in_group = false;
+        for (; end < all && is_same_chain(writes[first], writes[end]); end++) {
+            is_in_group |= writes[end]->group == group;
+        }
+        if (is_in_group && (end - first > 1 || writes[first]->is_passed)) {
+            memmove(writes + chains.count, writes + first, (end - first) * sizeof(struct kept *));
+            chains.count += end - first;
+        }
+    }
+    return chains;
+}
+
+/* ── asking ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* A write that is logged in parts has one of them in the partition of its first key. */
+static uint32_t partition_of(struct forward *forward, const struct kept *kept)
+{
+    if (kept->request.scope < GROUP_WIDE) {
+        return kept->request.scope;
+    }
+    struct request write = forward_kept_request(forward, kept);
+    return overlay_home(forward->dispatch->shard, write.command, write.argc, write.argv);
+}
+
+/* Appends the writes of unknown fate that one group would remember.  Returns that group, or NULL if
+ * every fate is known. */
+static struct kept_group *open_writes_append(struct forward *forward, const struct chains *chains,
+                                             struct buffer *to)
+{
+    struct kept_group *asked = NULL;
+    for (size_t i = 0, count = 0; i < chains->count && count < WRITES_MAX; i++) {
+        const struct kept *kept = chains->writes[i];
+        if (kept->fate != WRITE_FATE_UNKNOWN) {
+            continue;
+        }
+        struct inquired_write write = { kept->id, partition_of(forward, kept),
+                                        kept->request.origin };
+        asked = asked != NULL ? asked : forward_group(forward, write.partition);
+        if (asked == forward_group(forward, write.partition)) {
+            inquiry_wire_write_append(to, &write);
+            count++;
+        }
+    }
+    return asked;
+}
+
+/* Returns false if there is no way to the leader now. */
+static bool inquiry_send(struct forward *forward, const struct kept_group *asked, struct slice body)
+{
+    if (asked->route == NULL) {
+        return false;
+    }
+    if (asked->route == forward->routes[0]) {
+        bool is_ours = inquired_answer(forward, /* link= */ 0, forward->node, body);
+        ASSERT(is_ours);
+        return true;
+    }
+    /* Only the link that forwarding knows restarts the group when it breaks. */
+    uint64_t link = peers_link(forward->peers, asked->route->number, PEER_CLIENT);
+    forward_on_up(forward, asked->route->number);
+    return peers_frame_send(forward->peers, link, PEER_FRAME_INQUIRY, body);
+}
+
+static void inquire(struct forward *forward, struct kept_group *group, struct kept_group *asked,
+                    struct slice writes)
+{
+    struct inquiry *inquiry = &group->inquiry;
+    kept_group_route(forward, asked);
+    /* What was sent to another group has ended with the split, so nothing of it waits anywhere. */
+    struct inquiry_head head = { .id = ++forward->sendings,
+                                 .group = asked->number,
+                                 .term = asked->term,
+                                 .after = asked == group ? inquiry->after : 0,
+                                 .withdraws = asked == group };
+    struct buffer body = { 0 };
+    inquiry_wire_head_append(&body, &head);
+    buffer_append_slice(&body, writes);
+    if (inquiry_send(forward, asked, buffer_slice(&body))) {
+        uint64_t other_ms = forward->now_ms + OTHER_GROUP_MS + forward->consensus->timing.slack_ms;
+        *inquiry = (struct inquiry){ .state = INQUIRY_ASKED,
+                                     .id = head.id,
+                                     .due_ms = head.withdraws ? UINT64_MAX : other_ms };
+    } else {
+        inquiry->due_ms = forward->now_ms + RETRY_MS;
+    }
+    buffer_free(&body);
+}
+
+/* ── the verdict ─────────────────────────────────────────────────────────────────────────────── */
+
+void inquiry_note_answered(const struct kept *write)
+{
+    const struct list *requests = &write->group->requests;
+    for (struct list *at = write->in_group.previous; at != requests; at = at->previous) {
+        struct kept *earlier = OWNER_OF(at, struct kept, in_group);
+        if (is_same_chain(earlier, write) && kept_is_ordered_doubt(earlier)) {
+            earlier->is_passed = !MUTANT(MUT_ANSWERED_WRITE_PASSES_NONE);
+            return;
+        }
+    }
+}
+
+/* A write with wrong arguments is not logged either, and gets the same error again. */
+static void overtaken_answer(struct forward *forward, struct kept *kept)
+{
+    struct dispatch *dispatch = forward->dispatch;
+    struct request borrowed = forward_kept_request(forward, kept);
+    struct request *request = request_copy(&borrowed);
+    struct command_ctx prepared;
+    kept->doubts = 0;
+    forward_settle(forward, kept);
+    if (!command_needs_prepare(request->command, request->argc) ||
+        request_prepare(dispatch, request, &prepared)) {
+        request_fail(dispatch, request, request->is_logged_read ? READ_LOST_ITS_PLACE : overtaken);
+    }
+    request_free(request);
+    arena_reset(&dispatch->arena);
+}
+
+/* A shadow is never failed, because its answer is judged with that of its read (forward_held.c). */
+static void overtaken_fail(struct forward *forward, const struct chains *chains)
+{
+    bool is_passed = false;
+    for (size_t i = chains->count; i-- > 0;) {
+        struct kept *kept = chains->writes[i];
+        ASSERT(kept->fate != WRITE_FATE_UNKNOWN);
+        is_passed |= kept->is_passed;
+        bool is_overtaken =
+            is_passed && kept->fate == WRITE_FATE_NOT_RUN && !kept->request.is_shadow;
+        is_passed |= kept->fate == WRITE_FATE_MAY_HAVE_RUN && kept->request.follows_writes;
+        is_passed &= i > 0 && is_same_chain(chains->writes[i - 1], kept);
+        if (is_overtaken && !MUTANT(MUT_OVERTAKEN_RUNS)) {
+            overtaken_answer(forward, kept);
+        }
+    }
+}
+
+bool inquiry_findings_take(struct forward *forward, const struct forward_wire_answer *answer)
+{
+    struct kept_group *group = forward->groups;
+    struct kept_group *end = group + forward->groups_count;
+    while (group < end &&
+           (group->inquiry.state != INQUIRY_ASKED || group->inquiry.id != answer->id)) {
+        group++;
+    }
+    if (group == end) {
+        return true; /* The leader, the link or the groups have changed since. */
+    }
+    for (struct slice left = answer->resp; left.size > 0;) {
+        struct finding finding;
+        if (!inquiry_wire_finding_read(&left, &finding)) {
+            return false;
+        }
+        struct kept *kept = kept_find(forward, finding.id);
+        if (kept != NULL && kept->id == finding.id) {
+            kept->fate = finding.has_run ? WRITE_FATE_MAY_HAVE_RUN : WRITE_FATE_NOT_RUN;
+        }
+    }
+    bool is_put_off = answer->resp.size == 0;
+    group->inquiry = (struct inquiry){ .state = INQUIRY_DUE,
+                                       .after = is_put_off ? answer->version : 0,
+                                       .due_ms = forward->now_ms + (is_put_off ? RETRY_MS : 0) };
+    forward->inquiry_ms = 0;
+    return true;
+}
+
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
+static void group_step(struct forward *forward, struct kept_group *group)
+{
+    struct chains chains = chains_of(forward, group);
+    struct buffer writes = { 0 };
+    struct kept_group *asked = open_writes_append(forward, &chains, &writes);
+    if (asked != NULL) {
+        inquire(forward, group, asked, buffer_slice(&writes));
+    } else {
+        group->inquiry = (struct inquiry){ .state = INQUIRY_NONE };
+        overtaken_fail(forward, &chains);
+        kept_group_route(forward, group);
+    }
+    buffer_free(&writes);
+    buffer_free(&chains.memory);
+}
+
+void inquiries_step(struct forward *forward)
+{
+    forward->inquiry_ms = UINT64_MAX;
+    for (uint32_t i = 0; i < forward->groups_count; i++) {
+        struct kept_group *group = &forward->groups[i];
+        if (group->inquiry.state != INQUIRY_NONE && group->inquiry.due_ms <= forward->now_ms) {
+            group_step(forward, group);
+        }
+        if (group->inquiry.state != INQUIRY_NONE && group->inquiry.due_ms < forward->inquiry_ms) {
+            forward->inquiry_ms = group->inquiry.due_ms;
+        }
+    }
+}

@@ -1,0 +1,49 @@
+/*
+ * inquiry_wire.h — the question which forwarded writes have run, and its answer, as bytes.  Pure.
+ *
+ *   PEER_FRAME_INQUIRY   u64 id, u32 group, u64 term, u64 after, u8 withdraws, then for each write:
+ *                        u64 id, u32 partition, u64 node, u64 boot, u64 seq
+ *   the findings         for each of these writes: u64 id, u8 has_run
+ *
+ * The findings travel as an answer of the kind FORWARD_ANSWER_FINDINGS (forward_wire.h), so they
+ * keep their order with the answers to requests.  An answer without findings means "ask again",
+ * and its version is the `after` to ask with.
+ *
+ * Readers take untrusted bytes.  Read next: request/remote/inquiry.c.
+ */
+#pragma once
+
+#include "answer/answers.h"
+
+struct inquiry_head {
+    uint64_t id;
+    /* The receiver answers only while it leads this group in this term. */
+    uint32_t group;
+    uint64_t term;
+    /* The receiver has to apply its log up to this index first.  With 0 it names the index. */
+    uint64_t after;
+    /* The receiver is to refuse the sender's requests that still wait there. */
+    bool withdraws;
+};
+
+struct inquired_write {
+    /* This is the id of the write's latest sending. */
+    uint64_t id;
+    /* This partition would remember the write. */
+    uint32_t partition;
+    struct request_origin origin;
+};
+
+struct finding {
+    uint64_t id;
+    bool has_run;
+};
+
+void inquiry_wire_head_append(struct buffer *to, const struct inquiry_head *head);
+void inquiry_wire_write_append(struct buffer *to, const struct inquired_write *write);
+void inquiry_wire_finding_append(struct buffer *to, struct finding finding);
+
+/* Each of these moves *left behind what it has read, and returns false if that is malformed. */
+MUST_USE bool inquiry_wire_head_read(struct slice *left, struct inquiry_head *out);
+MUST_USE bool inquiry_wire_write_read(struct slice *left, struct inquired_write *out);
+MUST_USE bool inquiry_wire_finding_read(struct slice *left, struct finding *out);
