@@ -93,7 +93,7 @@ struct effects {
     /* Borrowed; NULL: cold values are read on the spot.  Else a struct cold_key is added for
      * each one that is asked for, it counts as missing, and is_outside is set. */
     struct buffer *cold;
-    /* Borrowed: each key that is changed is added to it (changed_keys.h); or NULL. */
+    /* Borrowed: each key that is used is added to it (changed_keys.h); or NULL. */
     struct changed_keys *changed;
     uint64_t loaded_bytes; /* of the cold values that were read on the spot */
     bool needs_drain;  /* is_outside is set because `unapplied` cannot tell what was asked for */

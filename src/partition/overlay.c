@@ -113,12 +113,13 @@ static void spill_answer(struct shard *shard, const struct overlay_request *requ
                 shard->now_ms + SESSION_SPILLED_MS, /* raw= */ true);
 }
 
-/* Returns the list for the keys that the request is about to change; NULL: it needs none. */
+/* Returns the list for the keys that the request is about to use; NULL: it needs none.  The list
+ * of a shadow is filled by the listing guard. */
 static struct changed_keys *changed_keys_for(const struct shard *shard,
                                              struct overlay_request *request)
 {
     if ((request->command->flags & (COMMAND_SCRIPT | COMMAND_TRANSACTION)) == 0 ||
-        !is_numbered_by_node(request) ||
+        !is_numbered_by_node(request) || request->is_shadow ||
         !feature_is_on(shard->keyspace.cluster_version, FEATURE_JUDGED_READS)) {
         return NULL;
     }

@@ -884,6 +884,34 @@ TEST(reads_that_share_a_key_with_a_logged_one_keep_their_order)
     several_free(&nodes);
 }
 
+/* Another client changes k after the write has read it, and before the GET is repeated. */
+TEST(a_read_is_not_newer_than_what_a_later_write_has_read)
+{
+    static const char token[] = "$5\r\ntoken\r\n";
+    static const char *const scenes[][3] = {
+        { "MULTI\r\nSTRLEN k\r\nINCR n\r\nEXEC\r\n", token,
+          "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:5\r\n:1\r\n" },
+        { "EVAL \"redis.call('INCR', 'n') return redis.call('STRLEN', 'k')\" 0\r\n", lost,
+          ":5\r\n" },
+        { "EVAL \"return redis.pcall('LPUSH', 'k', 1)\" 0\r\n", lost, "-WRONGTYPE" },
+        { "EVAL \"redis.call('INCR', 'n') return redis.call('DBSIZE')\" 0\r\n", lost, ":2\r\n" },
+        { "EVAL \"redis.call('INCR', 'n') return redis.call('STRLEN', 'a')\" 0\r\n", "$-1\r\n",
+          ":0\r\n" },
+    };
+    for (uint32_t i = 0; i < 2 * ARRAY_COUNT(scenes); i++) {
+        const char *const *scene = scenes[i / 2];
+        struct several nodes = four(i, "1");
+        char requests[160];
+        (void)snprintf(requests, sizeof(requests), "GET k\r\n%s", scene[0]);
+        send_unheard(&nodes, nodes.outsider, i % 2 == 0 ? requests : "", 60000);
+        send_apart(&nodes, nodes.outsider, i % 2 == 0 ? "" : requests);
+        CHECK(begins(ASK(nodes.first, "DEL", "k"), ":1"));
+        sim_node_pause(nodes.leader->node, 60 * SECOND);
+        CHECK(is_answered(answers(nodes.outsider, 1500), scene[1], scene[2]));
+        several_free(&nodes);
+    }
+}
+
 /* The node has a replica, and so knows the size.  Only a write of the same key waits. */
 TEST(a_write_waits_for_a_long_read_of_its_key)
 {

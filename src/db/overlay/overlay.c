@@ -4,6 +4,7 @@
 #include "db/overlay/overlay.h"
 
 #include "base/assert.h"
+#include "base/database.h"
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/prefetch.h"
@@ -348,9 +349,6 @@ static struct writing write_begin(struct effects *effects, struct effects_key ke
     (void)effects_reach(effects, key.partition, &key, /* may_change= */ true);
     (void)remote_need_key(effects, key);
     struct layer *layer = layer_use(effects, key.partition);
-    if (effects->changed != NULL) {
-        changed_keys_add(effects->changed, key.hash);
-    }
     if (UNLIKELY(layer->kv == NULL)) {
         layer->kv = kv_new_overlay(effects->overlay->trees);
     }
@@ -414,9 +412,22 @@ void layers_prefetch(const struct effects *effects, const struct slice *keys, ui
     }
 }
 
+/* No key stands for all keys.  The code of a script is left out, since no client reads that key. */
+static void list_as_used(struct changed_keys *keys, const struct effects_key *key)
+{
+    if (key != NULL && !database_is_catalog(key->name)) {
+        changed_keys_add(keys, key->hash);
+    } else if (key == NULL && !MUTANT(MUT_FLUSH_CHANGES_NO_KEY)) {
+        changed_keys_add_all(keys);
+    }
+}
+
 bool effects_reach(struct effects *effects, uint32_t partition, const struct effects_key *key,
                    bool may_change)
 {
+    if (effects->changed != NULL) {
+        list_as_used(effects->changed, key);
+    }
     bool is_inside =
         effects->range.count == 0 || partition - effects->range.first < effects->range.count;
     if (UNLIKELY(effects->guard != NULL) && is_inside) {

@@ -5,8 +5,6 @@
 #include "db/overlay/overlay.h"
 
 #include "base/array.h"
-#include "base/mutant.h"
-#include "db/changed_keys.h"
 #include "db/overlay/remote.h"
 #include "db/room.h"
 #include "storage/kv/kv_random.h"
@@ -153,9 +151,6 @@ static void clear(struct effects *effects, uint32_t partition, uint32_t database
     }
     (void)remote_need_partition(effects, partition, /* database= */ 0, /* needs_names= */ false);
     struct layer *layer = layer_use(effects, partition);
-    if (effects->changed != NULL && !MUTANT(MUT_FLUSH_CHANGES_NO_KEY)) {
-        changed_keys_add_all(effects->changed);
-    }
     struct overlay *overlay = effects->overlay;
     layer->cleared |= databases;
     for (uint32_t database = 0; database < DATABASES; database++) {

@@ -2,8 +2,9 @@
  * forward_changes.c — an index of what forwarded writes may have changed.
  *
  * It answers one question: which later writes of a read's connection concern its keys?  A write
- * enters a `struct change` for each key.  Keys are known by hash, so a collision can only make a
- * harmless write seem to concern a read.
+ * enters a `struct change` for each key, even for one that it only reads: an earlier read of that
+ * key must not show a newer state than the write has seen.  Keys are known by hash, so a collision
+ * can only make a harmless write seem to concern a read.
  *
  * A script may use keys that it does not name.  If it is independent (common/independent.h), those
  * are all in its group, so it does not concern what its connection has sent to other groups.
@@ -132,12 +133,8 @@ void write_index_add(const struct forward *forward, struct write_index *index,
     }
     for (struct key_walk walk = { 0 };
          command_key_next(write.command, write.argc, write.argv, &walk);) {
-        /* An earlier read of the key must not be newer than a logged one, either. */
-        if (write.is_logged_read ||
-            key_use_at(write.command, write.argc, write.argv, &walk) != KEY_READ) {
-            change_add(&index->changes, kept, write.is_shadow ? CONCERN_SHADOW : CONCERN_KEY,
-                       keyspace_hash(&forward->dispatch->shard->keyspace, write.argv[walk.at]));
-        }
+        change_add(&index->changes, kept, write.is_shadow ? CONCERN_SHADOW : CONCERN_KEY,
+                   keyspace_hash(&forward->dispatch->shard->keyspace, write.argv[walk.at]));
     }
 }
 

@@ -3,7 +3,7 @@
  *
  * A leader runs what one connection sends in order.  So a write has not passed the read if it was
  * carried out by a later sending than the read's.  The leader announces every answer that comes
- * from the sessions instead (FORWARD_ANSWER_REPEATED), and says which keys a script has changed.
+ * from the sessions instead (FORWARD_ANSWER_REPEATED), and says which keys a script has used.
  * In the same way it says which keys a read-only script has used without declaring them.
  *
  *   the later writes of the read's keys             the read gets

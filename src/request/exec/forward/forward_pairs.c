@@ -15,7 +15,8 @@
  * that can have neither holds its connection's writes back (forward_may_log, front/order.h).
  *
  * The reads of a key must stay in their order.  So when a read of several keys is logged, all other
- * unanswered reads of its connection in that group are logged with it.
+ * unanswered reads of its connection in that group are logged with it.  For the same reason a read
+ * is logged before a transaction that writes other keys, and only reads this one.
  *
  * Reads are looked at only when a write follows other requests of its connection.  They are put
  * into a table then, and numbers are set aside for those of this turn: a leader that meets a node's
@@ -26,7 +27,6 @@
 
 #include "base/mutant.h"
 #include "base/order.h"
-#include "partition/locks.h"
 #include "partition/logged_reads.h"
 #include "partition/overlay.h"
 #include "replication/consensus.h"
@@ -224,8 +224,7 @@ void pairs_find(struct forward *forward, const struct request *write)
          !takes_all && table->count > 0 &&
          command_key_next(write->command, write->argc, write->argv, &walk);) {
         uint64_t hash = keyspace_hash(keyspace, write->argv[walk.at]);
-        if (!read_table_has_key(table, connection, hash) ||
-            key_use_at(write->command, write->argc, write->argv, &walk) == KEY_READ) {
+        if (!read_table_has_key(table, connection, hash)) {
             continue;
         }
         takes_all = read_table_has_wide(table, connection, hash);

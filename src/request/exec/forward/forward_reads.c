@@ -2,7 +2,7 @@
  * forward_reads.c — a read that is sent again must not see a later write of its connection.
  *
  * A write that is sent again finds its first answer in the sessions, but a read runs anew.  So a
- * read is *exposed* while a later write of its connection may change one of its keys, and may have
+ * read is *exposed* while a later write of its connection may use one of its keys, and may have
  * been taken.  One that was always refused is not exposed, because nothing overtakes a refused
  * request (remote.c).
  *
