@@ -6,8 +6,10 @@
  * key must not show a newer state than the write has seen.  Keys are known by hash, so a collision
  * can only make a harmless write seem to concern a read.
  *
- * A script may use keys that it does not name.  If it is independent (common/independent.h), those
- * are all in its group, so it does not concern what its connection has sent to other groups.
+ * A request may use keys that it does not name, and then concerns its whole group.  It concerns no
+ * other group: one that needs their keys runs across groups, in its connection's order.  Nor could
+ * requests of two groups be compared here.  Some wait in a leader's queue first, so only those of
+ * one group arrive in their connection's order.
  *
  * Read next: forward_reads.c and forward_held.c, which ask.
  */
@@ -33,13 +35,9 @@ enum concern {
     CONCERN_ANY_KEY,
 };
 
-/* The last two concerns have one of these, or the number of a group, in place of a key. */
-enum {
-    /* Every such change is entered with this. */
-    REACH_WHATEVER = GROUP_META + 1,
-    /* The write may reach beyond the group that it was sent to. */
-    REACH_EVERYWHERE,
-};
+/* The last two concerns are entered twice: with the number of the write's group in place of a key,
+ * and with this. */
+enum { REACH_WHATEVER = GROUP_META + 1 };
 
 struct change {
     /* This is a hash of connection, kind and key. */
@@ -101,8 +99,7 @@ static void change_add(struct buffer *changes, const struct kept *write, enum co
 static void reach_add(struct buffer *changes, const struct kept *write, enum concern kind)
 {
     change_add(changes, write, kind, REACH_WHATEVER);
-    change_add(changes, write, kind,
-               write->request.independent_by != 0 ? write->group->number : REACH_EVERYWHERE);
+    change_add(changes, write, kind, write->group->number);
 }
 
 static void unnamed_keys_add(struct buffer *changes, const struct kept *write)
@@ -250,10 +247,7 @@ static void later_lower_in_group(const struct forward *forward, const struct wri
 {
     if (read->arrival <= forward->regrouped_after || MUTANT(MUT_INDEPENDENT_CONCERNS_ALL)) {
         later_lower(index, read, kind, REACH_WHATEVER, later);
-        return;
-    }
-    later_lower(index, read, kind, REACH_EVERYWHERE, later);
-    if (!MUTANT(MUT_INDEPENDENT_CONCERNS_NONE)) {
+    } else if (!MUTANT(MUT_INDEPENDENT_CONCERNS_NONE)) {
         later_lower(index, read, kind, read->group->number, later);
     }
 }
@@ -278,7 +272,7 @@ struct later_writes write_index_after(const struct forward *forward, struct writ
     const struct changed_keys *hidden = kept->changed;
     if ((hidden == NULL || hidden->size == 0) && has_unnamed_keys(&read)) {
         later_lower_in_group(forward, index, kept, CONCERN_SOME_KEY, &later);
-        return read.independent_by != 0 ? later : of_all_keys;
+        return later;
     }
     later_lower_in_group(forward, index, kept, CONCERN_ANY_KEY, &later);
     for (struct key_walk walk = { 0 };
