@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "io/io_backend.h"
 
+#include <errno.h>
 #include <string.h>
 
 uint64_t io_clock_ns(struct io *io)
@@ -55,6 +56,27 @@ struct io_quota io_quota(struct io *io)
 int io_notify(struct io *io, const char *state)
 {
     return io->backend->notify(io, state);
+}
+
+static struct io *keeper_of_notes(struct io *io)
+{
+    while (io->backend->note_open == NULL && io->inner != NULL) {
+        io = io->inner;
+    }
+    return io;
+}
+
+int io_note_open(struct io *io, const char *name, struct io_note **out_note)
+{
+    ASSERT(strlen(name) < IO_NOTE_NAME_BYTES);
+    io = keeper_of_notes(io);
+    return io->backend->note_open != NULL ? io->backend->note_open(io, name, out_note) : -ENOSYS;
+}
+
+void io_note_close(struct io *io, struct io_note *note, bool is_kept)
+{
+    io = keeper_of_notes(io);
+    io->backend->note_close(io, note, is_kept);
 }
 
 void io_wait(struct io *io, uint64_t deadline_ns)

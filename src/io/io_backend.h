@@ -9,6 +9,7 @@
 #pragma once
 
 #include "io/io.h"
+#include "io/io_note.h"
 
 /* An open connection on its way from one io to that of another thread. */
 struct io_wire {
@@ -26,6 +27,9 @@ struct io_backend {
     uint32_t (*processors)(struct io *io);   /* NULL: 0 */
     struct io_quota (*quota)(struct io *io); /* NULL: none */
     int (*notify)(struct io *io, const char *state);
+    /* If both are NULL, those of the inner io are used.  Without one there are no notes. */
+    int (*note_open)(struct io *io, const char *name, struct io_note **out_note);
+    void (*note_close)(struct io *io, struct io_note *note, bool is_kept);
     void (*wait)(struct io *io, uint64_t deadline_ns);
     bool (*next)(struct io *io, struct io_event *out_event);
     bool (*poll)(struct io *io, struct io_socket *socket, struct buffer *room,

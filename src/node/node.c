@@ -23,6 +23,7 @@
 #include "io/log.h"
 #include "network/http/http.h"
 #include "network/peer/peers.h"
+#include "node/log_note.h"
 #include "node/monitor.h"
 #include "node/node_load.h"
 #include "node/node_tier.h"
@@ -743,6 +744,7 @@ void node_deinit(struct node *node)
             cluster_keep_promises(&node->cluster);
             is_clean = data_dir_write(node->cluster.data_dir, &node->cluster.meta) == 0;
         }
+        log_note_close(node, is_clean);
         data_dir_close(node->cluster.data_dir);
     }
     if (node->is_serving) {

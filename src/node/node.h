@@ -41,6 +41,7 @@
 struct http;
 struct survey;
 struct io;
+struct io_note;
 struct join_welcome;
 struct loading;
 struct log;
@@ -63,6 +64,7 @@ struct node {
     struct http *http;         /* monitor.h; NULL: no metrics-port */
     struct survey *survey;     /* monitor_survey.c; NULL until the page asks */
     struct loading *loading;   /* node_load.h; NULL: all is loaded, or nothing yet */
+    struct io_note *log_note;  /* log_note.h; it may be NULL */
     uint64_t admission_due_ms; /* of a copy that is loaded: until then it says LOADING */
     struct meter meter;
     struct shard shard;

@@ -26,6 +26,7 @@
 #include "io/io.h"
 #include "io/log.h"
 #include "meta/user_list.h"
+#include "node/log_note.h"
 #include "node/monitor.h"
 #include "node/node_load.h"
 #include "node/node_tier.h"
@@ -155,17 +156,24 @@ static int note_start(struct node *node, const struct recovery_result *result)
     meta->clean = false;
     uint64_t segment = aof_stats(node->shard.aof).segment_number;
     meta->aof_segment = segment != 0 ? segment : meta->aof_segment; /* 0: the disk is full */
+    if (result->has_lost_cache) {
+        recovery_stamp_lost_cache(meta);
+    }
     recovery_stamp(node->io, result->suspects == 0, node->config->appendfsync, meta);
     if (meta->is_clustered) {
         meta->clustered_sequence = result->clustered_sequence;
     }
     cluster_keep_promises(&node->cluster);
-    return data_dir_write(node->cluster.data_dir, meta);
+    int status = data_dir_write(node->cluster.data_dir, meta);
+    if (status == 0) {
+        log_note_renew(node);
+    }
+    return status;
 }
 
 struct recovery_options node_recovery_options(struct node *node)
 {
-    return (struct recovery_options){
+    struct recovery_options options = {
         .dir = node->config->data_dir,
         .salvage = node->config->recover == RECOVER_SALVAGE,
         .sync = node->config->appendfsync,
@@ -177,6 +185,8 @@ struct recovery_options node_recovery_options(struct node *node)
         .tier = tier_for_start(&node->tier),
         .memory_limit = node->tier.memory_limit,
     };
+    log_note_lend(node, &options);
+    return options;
 }
 
 /* The data is there, and the log is open. */
@@ -535,6 +545,9 @@ static int node_serve(struct node *node, char *error, size_t error_size)
     }
     bool has_data = node->cluster.data_dir != NULL;
     bool is_new = node->cluster.peers != NULL; /* has just joined */
+    if (has_data) {
+        log_note_open(node);
+    }
     if (has_data && !is_new && io_processors(node->io) > 0) {
         return node_load_begin(node, error, error_size);
     }

@@ -387,6 +387,11 @@ static uint64_t birth_of(struct data_dir *dir, int64_t file)
     return birth > 0 ? (uint64_t)birth : 0;
 }
 
+uint64_t data_dir_birth(struct data_dir *dir)
+{
+    return birth_of(dir, dir->lock);
+}
+
 /* < 0 only for what is not about this copy (no descriptors left, no permission). */
 static int copy_read(struct data_dir *dir, unsigned i)
 {

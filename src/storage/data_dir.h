@@ -104,6 +104,9 @@ void data_dir_set_users(struct data_dir *dir, struct slice text);
 /* As it was opened: it is a copy of the directory that was written last.  False where the file
  * system does not say when files were made. */
 bool data_dir_is_copied(const struct data_dir *dir);
+/* Returns a number that stays the same from start to start, and that a copy of the files does not
+ * have.  It is 0 where the file system does not say when files were made. */
+uint64_t data_dir_birth(struct data_dir *dir);
 /* The lowest that a valid copy on the disk names. */
 uint8_t data_dir_cluster_version(const struct data_dir *dir);
 void data_dir_close(struct data_dir *dir);

@@ -193,6 +193,11 @@ class Files(Installed):
             self.assertIn("\nStartLimitIntervalSec=0\n", unit)
             self.assertIn("\nRestartSec=1\n", service)
 
+    def test_systemd_keeps_the_note_of_a_killed_node(self):
+        unit = self.read("usr/local/lib/systemd/system/minidb.service")
+        self.assertIn("\nRuntimeDirectory=minidb\n", unit)
+        self.assertIn("\nRuntimeDirectoryPreserve=yes\n", unit)
+
     def test_the_chart_has_the_version_of_the_programs(self):
         version = run(self.path(BIN + "minidb"), "--version").stdout.split()[1]
         self.assertIn(f'version: {version}\nappVersion: "{version}"\n',

@@ -473,10 +473,17 @@ void sim_node_crash(struct sim_node *node, bool power_loss)
         sim_net_io_dies(io, power_loss);
         sim_disk_io_dies(io);
     }
+    sim_note_release(node, /* is_kept= */ !power_loss);
     if (power_loss) {
         node->is_powered = false;
         sim_disk_power_loss(node);
     }
+}
+
+void sim_node_lose_cache(struct sim_node *node)
+{
+    ASSERT(node->io == NULL);
+    sim_disk_power_loss(node);
 }
 
 void sim_node_crash_after(struct sim_node *node, uint64_t operations, bool power_loss)
@@ -726,6 +733,8 @@ const struct io_backend sim_backend = {
     .machine_boot = sim_machine_boot,
     .is_virtual = sim_is_virtual,
     .notify = sim_notify,
+    .note_open = sim_note_open,
+    .note_close = sim_note_close,
     .random = sim_random,
     .wait = sim_wait,
     .next = sim_next,

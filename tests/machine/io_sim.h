@@ -151,6 +151,11 @@ void sim_node_crash(struct sim_node *node, bool power_loss);
 /* The same, by itself, in the middle of the n-th (n >= 1) send or file operation from now; 0: not
  * any more. */
 void sim_node_crash_after(struct sim_node *node, uint64_t operations, bool power_loss);
+/* The volume is torn off and mounted again.  It loses what a power loss takes, but the machine
+ * keeps its boot and its note (io_note.h).  The node must have no process. */
+void sim_node_lose_cache(struct sim_node *node);
+/* The note is gone, as in a new container.  The node must have no process. */
+void sim_node_forget_note(struct sim_node *node);
 bool sim_node_is_up(const struct sim_node *node); /* has a process */
 /* No turn until then (SIGSTOP, a virtual machine being moved). */
 void sim_node_pause(struct sim_node *node, uint64_t duration_ns);

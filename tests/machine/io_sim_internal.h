@@ -7,6 +7,7 @@
  *   io_sim_disk.c  file operations and their faults, crashes, the tests' access to disks
  *   io_sim_inode.c the bytes of one file, in the cache and on the platter
  *   io_sim_dir.c   names: the directory tree in the cache and on the platter
+ *   io_sim_note.c  the note that a process leaves in the machine's memory
  *
  * Ownership: the world owns nodes, connections and clients; a node owns its disk; the driver owns
  * each `struct sim_io` (it calls io_free).  A connection lives until both ends were released by
@@ -212,6 +213,12 @@ struct sim_io {
     struct buffer received; /* what the last RECV event lent out */
 };
 
+struct sim_note {
+    struct io_note note;
+    char name[IO_NOTE_NAME_BYTES]; /* It is empty if there is no note. */
+    uint64_t words[IO_NOTE_WORDS];
+};
+
 struct sim_node {
     struct sim_world *world;
     uint32_t index;
@@ -229,6 +236,8 @@ struct sim_node {
     bool crash_power_loss;
     struct prng random;
     struct sim_disk disk;
+    struct sim_note kept_note;
+    struct sim_note *open_note; /* The process owns it.  It may be NULL. */
     void *owner;
 };
 
@@ -330,6 +339,12 @@ bool sim_file_hurry(struct sim_io *io);
 void sim_disk_io_dies(struct sim_io *io);
 /* The power fails: decides what the platter kept. */
 void sim_disk_power_loss(struct sim_node *node);
+
+/* io_sim_note.c */
+int sim_note_open(struct io *io, const char *name, struct io_note **out_note);
+void sim_note_close(struct io *io, struct io_note *note, bool is_kept);
+/* The process can change its note no longer. */
+void sim_note_release(struct sim_node *node, bool is_kept);
 
 /* io_sim_inode.c */
 struct sim_inode *sim_inode_new(struct sim_disk *disk, bool is_dir); /* with no reference yet */

@@ -52,7 +52,7 @@ static struct several relaxed(uint64_t seed)
 }
 
 /* The log keeps exactly what was synced, or by luck all that was written. */
-static void power_off(struct machine *machine, bool is_lucky)
+static void cache_lose(struct machine *machine, bool is_lucky, bool reboots)
 {
     char path[PATH_BYTES];
     struct buffer kept = { 0 };
@@ -65,9 +65,17 @@ static void power_off(struct machine *machine, bool is_lucky)
             memset(kept.data + at, 0, kept.size - at);
         }
     }
-    sim_node_crash(machine->node, /* power_loss= */ true);
+    sim_node_crash(machine->node, /* power_loss= */ reboots);
+    if (!reboots) {
+        sim_node_lose_cache(machine->node);
+    }
     sim_disk_write(machine->node, path, buffer_slice(&kept));
     buffer_free(&kept);
+}
+
+static void power_off(struct machine *machine, bool is_lucky)
+{
+    cache_lose(machine, is_lucky, /* reboots= */ true);
 }
 
 static void all_off(const struct several *nodes, const struct machine *lucky)
@@ -720,6 +728,126 @@ TEST(a_volume_that_is_rolled_back_waits)
     restart(nodes.first);
     check_waits(&nodes, OBSTACLE_SILENCE);
     several_free(&nodes);
+}
+
+/* ── a volume loses its cache, and the machine runs on (node/log_note.h) ─────────────────────── */
+
+static void remount(struct machine *machine, bool is_lucky)
+{
+    cache_lose(machine, is_lucky, /* reboots= */ false);
+}
+
+static bool is_suspect(const struct several *nodes, const struct machine *machine)
+{
+    return raft_is_suspect(replica_on(nodes, machine)->raft);
+}
+
+/* Only the leader and the first follower have the new writes.  All three processes are dead, and
+ * that follower's volume has lost them. */
+static int64_t lose_one_of_two_copies(const struct several *nodes)
+{
+    sim_node_crash(nodes->second->node, /* power_loss= */ false);
+    int64_t version = write_new(nodes->leader);
+    sim_node_crash(nodes->leader->node, /* power_loss= */ false);
+    remount(nodes->first, /* is_lucky= */ false);
+    return version;
+}
+
+TEST(a_lost_cache_makes_no_majority_with_a_node_that_is_behind)
+{
+    struct several nodes = relaxed(1);
+    int64_t version = lose_one_of_two_copies(&nodes);
+    restart(nodes.first);
+    restart(nodes.second);
+    wait_ms(&nodes, NEVER_MS);
+    CHECK(begins(say(nodes.second, "GET k"), "-NOQUORUM"));
+    all_on(&nodes, BACK_MS);
+    end_recovered(&nodes, "$3\r\nnew", version);
+}
+
+TEST(lost_caches_of_all_nodes_are_a_power_loss)
+{
+    struct several nodes = relaxed(1);
+    int64_t version = write_new(nodes.leader);
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        remount(nodes.machines[i], /* is_lucky= */ false);
+    }
+    all_on(&nodes, BACK_MS);
+    CHECK(strstr(say(nodes.leader, "INFO raft"), "power_loss_recovery_time:0") == NULL);
+    end_recovered(&nodes, "$3\r\nold", version);
+}
+
+/* Returns false if the start was complete before that operation. */
+static bool start_dies_at(struct machine *machine, uint64_t operation)
+{
+    char error[512];
+    machine->io = sim_node_boot(machine->node);
+    sim_node_crash_after(machine->node, operation, /* power_loss= */ false);
+    int status = node_start(machine->minidb, &machine->config, machine->io, machine->log, error,
+                            sizeof(error));
+    bool has_died = !sim_node_is_up(machine->node);
+    CHECK(status == 0 || has_died);
+    sim_node_crash(machine->node, /* power_loss= */ false);
+    node_deinit(machine->minidb);
+    io_free(machine->io);
+    return has_died;
+}
+
+/* Each start gets one operation further than the one before. */
+TEST(a_lost_cache_is_remembered_through_crashes_of_the_recovery)
+{
+    struct several nodes = relaxed(1);
+    int64_t version = lose_one_of_two_copies(&nodes);
+    stop(nodes.first);
+    for (uint64_t operation = 1; start_dies_at(nodes.first, operation); operation++) {
+    }
+    start(nodes.first);
+    CHECK(is_suspect(&nodes, nodes.first));
+    all_on(&nodes, BACK_MS);
+    end_recovered(&nodes, "$3\r\nnew", version);
+}
+
+/* The kills hit the writes at every step, also between a write and its note. */
+TEST(a_whole_log_is_trusted_with_or_without_its_note)
+{
+    struct several nodes = relaxed_with(1, 3, "appendfsync", "everysec");
+    int64_t version = 0;
+    for (uint32_t round = 0; round < 24; round++) {
+        struct machine *victim = nodes.machines[round % 3];
+        sim_node_crash_after(victim->node, 1 + round, /* power_loss= */ false);
+        while (sim_node_is_up(victim->node)) {
+            version = number_of(say(nodes.machines[(round + 1) % 3], "SETV k new"));
+        }
+        if (round % 4 == 3) {
+            sim_node_forget_note(victim->node);
+        }
+        restart(victim);
+        CHECK(!is_suspect(&nodes, victim));
+        wait_ms(&nodes, 500);
+    }
+    end_recovered(&nodes, "$3\r\nnew", version);
+}
+
+TEST(a_volume_that_is_mounted_again_without_a_loss_is_trusted)
+{
+    struct several nodes = relaxed(1);
+    int64_t version = write_new(nodes.leader);
+    remount(nodes.first, /* is_lucky= */ true);
+    restart(nodes.first);
+    CHECK(!is_suspect(&nodes, nodes.first));
+    end_recovered(&nodes, "$3\r\nnew", version);
+}
+
+TEST(a_lost_cache_is_forgotten_when_the_node_has_caught_up)
+{
+    struct several nodes = relaxed(1);
+    int64_t version = write_new(nodes.leader);
+    remount(nodes.first, /* is_lucky= */ false);
+    all_on(&nodes, BACK_MS);
+    sim_node_crash(nodes.first->node, /* power_loss= */ false);
+    restart(nodes.first);
+    CHECK(!is_suspect(&nodes, nodes.first));
+    end_recovered(&nodes, "$3\r\nnew", version);
 }
 
 TEST_MAIN

@@ -43,6 +43,7 @@
 #include "io/linux/io_make.h"
 #include "io/linux/io_names.h"
 #include "io/linux/io_notify.h"
+#include "io/linux/io_tmpfs.h"
 #include "io/linux/io_worker.h"
 
 #include <errno.h>
@@ -960,6 +961,8 @@ static const struct io_backend epoll_backend = {
     .processors = epoll_processors,
     .quota = epoll_quota,
     .notify = io_notify_manager,
+    .note_open = io_tmpfs_note_open,
+    .note_close = io_tmpfs_note_close,
     .wait = epoll_wait_events,
     .next = epoll_next,
     .poll = epoll_poll,

@@ -26,6 +26,7 @@ enum { LOOK_RECORDS = 16384 }; /* between two looks at how far it is */
 
 static int load_snapshots(struct recovery *recovery);
 static int replay_log(struct recovery *recovery);
+static void judge_noted_end(struct recovery *recovery);
 static int find_end(struct recovery *recovery);
 static int judge_front(struct recovery *recovery);
 static int open_log(struct recovery *recovery);
@@ -87,6 +88,7 @@ int recovery_load(struct recovery *recovery)
         status = load_files(recovery);
     }
     if (status == 0) {
+        judge_noted_end(recovery);
         status = find_end(recovery);
     }
     if (status == 0 && recovery->is_clustered) {
@@ -508,6 +510,21 @@ static int replay_log(struct recovery *recovery)
     }
 }
 
+/* A longer log is no surprise, since the process may have died before it noted its last write. */
+static void judge_noted_end(struct recovery *recovery)
+{
+    uint64_t end = aof_reader_end(recovery->reader)->next_sequence;
+    uint64_t noted_end = recovery->options->noted_end;
+    if (end < noted_end) {
+        recovery->result->has_lost_cache = true;
+        log_event(recovery->log, LOG_ERROR, "log_tail_lost", LOG_U64("first_sequence", end),
+                  LOG_U64("lost_records", noted_end - end),
+                  LOG_STR("meaning", "the log lacks its last writes although the machine has not "
+                                     "rebooted, as when a volume is detached by force. That counts "
+                                     "as a power loss"));
+    }
+}
+
 /* Something was lost behind the log's last record, nobody knows how much.  One sequence number is
  * left out for it, so that the next start sees a gap. */
 static void leave_gap(struct recovery *recovery)
@@ -696,7 +713,8 @@ static bool has_lost_power(struct recovery *recovery)
 {
     const struct data_dir_meta *meta = recovery->options->meta;
     bool was_lax = meta->was_lax || recovery->options->sync != AOF_SYNC_ALWAYS;
-    return was_lax && !meta->clean && !data_dir_kept_power(recovery->io, meta);
+    return recovery->result->has_lost_cache ||
+           (was_lax && !meta->clean && !data_dir_kept_power(recovery->io, meta));
 }
 
 /* Files are numbered from 1.  What a node gave up while it was alone is no loss. */
@@ -784,6 +802,15 @@ void recovery_stamp(struct io *io, bool is_settled, enum aof_sync sync, struct d
     }
 }
 
+/* No machine has a boot of this name.  An empty name stays, because it tells of a failed sync. */
+void recovery_stamp_lost_cache(struct data_dir_meta *meta)
+{
+    meta->was_lax = true;
+    if (meta->machine_boot[0] != '\0') {
+        (void)snprintf(meta->machine_boot, sizeof(meta->machine_boot), "lost-cache");
+    }
+}
+
 void recovery_logs_free(struct recovery_result *result)
 {
     for (uint32_t i = 0; i < result->logs_count; i++) {
@@ -844,6 +871,7 @@ static int open_log(struct recovery *recovery)
         .end_offset = end->offset,
         .lacks_mark = !end->is_marked,
         .reserve_bytes = schedule_reserve_bytes(shard),
+        .end_note = recovery->options->end_note,
     };
     int status = aof_open(recovery->io, &options, &shard->aof);
     if (status < 0) {

@@ -37,6 +37,9 @@ struct recovery_options {
     struct snapshot_tier tier;
     /* With a tier, saved values leave memory so that the start stays below this; 0: no limit. */
     uint64_t memory_limit;
+    /* The last process has written all records below this one (node/log_note.h), or it is 0. */
+    uint64_t noted_end;
+    volatile uint64_t *end_note; /* It becomes aof_options.end_note. */
 };
 
 /* How far a recovery is; any thread may look. */
@@ -49,7 +52,8 @@ struct recovery_result {
     uint64_t snapshots, snapshot_keys, snapshots_rejected;
     uint64_t records, skipped; /* log records applied; already in a snapshot */
     uint64_t damages;
-    bool is_torn; /* an unacknowledged tail was left behind */
+    bool is_torn;        /* an unacknowledged tail was left behind */
+    bool has_lost_cache; /* The log ends before recovery_options.noted_end. */
     uint64_t next_segment;
     uint64_t newest_ms; /* time of the last entry read; 0: there was none */
     uint64_t took_ms;
@@ -99,3 +103,6 @@ bool recovery_is_settled(const struct consensus *consensus);
  * notes stay, so that a crash does not make it look sound.  For the same reason a stop may only be
  * called clean when the node is settled. */
 void recovery_stamp(struct io *io, bool is_settled, enum aof_sync sync, struct data_dir_meta *meta);
+/* Makes the meta file's contents look as after a power loss, for as long as recovery_stamp keeps
+ * the old notes.  A start calls it before that function if recovery_result.has_lost_cache. */
+void recovery_stamp_lost_cache(struct data_dir_meta *meta);

@@ -77,6 +77,7 @@ struct aof {
     bool in_memory; /* there are no files: what is flushed is durable */
     enum aof_sync sync;
     uint64_t write_bytes_max;
+    volatile uint64_t *end_note;
     struct batch batches[2];
     unsigned filling; /* batches[filling] is appended to; the other one is in flight */
     enum flight flight;
@@ -164,6 +165,7 @@ int aof_open(struct io *io, const struct aof_options *options, struct aof **out_
     struct aof *aof = mem_zalloc(sizeof(*aof));
     aof->io = io;
     aof->sync = options->sync;
+    aof->end_note = options->end_note;
     aof->write_bytes_max =
         options->write_bytes_max != 0 ? options->write_bytes_max : WRITE_BYTES_MAX;
     aof->next_sequence = options->next_sequence;
@@ -572,6 +574,8 @@ static void write_done(struct aof *aof, uint64_t now_ns)
     if (batch->sync) {
         aof->synced_sequence = batch->end_sequence;
         count_sync(aof, aof->write_began_ns, now_ns);
+    } else if (aof->end_note != NULL) {
+        *aof->end_note = batch->end_sequence;
     }
     aof->flight = FLIGHT_DURABLE;
     aof->taken = 0;

@@ -81,6 +81,9 @@ struct aof_options {
     bool lacks_mark;     /* the log does not end as after a clean stop (aof_end.is_marked) */
     uint64_t write_bytes_max; /* a larger batch is written in parts; 0: a quarter of the largest
                                  segment */
+    /* Each write that is not synced stores the sequence number behind its last record here, before
+     * it is handed back.  It may be NULL. */
+    volatile uint64_t *end_note;
 };
 
 /* Makes durable what earlier processes left (aof_settle.h), creates the first segment (both

@@ -1,0 +1,55 @@
+/*
+ * log_note.c — see log_note.h.
+ */
+#include "node/log_note.h"
+
+#include "io/io_note.h"
+#include "io/log.h"
+#include "node/node.h"
+#include "partition/recovery/recovery.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* The note's words are data_dir_meta.boots, and the sequence number behind the last record. */
+enum { WORD_START, WORD_END };
+
+void log_note_open(struct node *node)
+{
+    char name[IO_NOTE_NAME_BYTES];
+    (void)snprintf(name, sizeof(name), "%016" PRIx64 "-%016" PRIx64, node->cluster.meta.identity,
+                   data_dir_birth(node->cluster.data_dir));
+    int status = io_note_open(node->io, name, &node->log_note);
+    if (status < 0) {
+        log_event(node->log, LOG_INFO, "log_note_failed", LOG_ERRNO("error", status),
+                  LOG_STR("meaning", "$RUNTIME_DIRECTORY, or else /dev/shm, is no usable tmpfs. "
+                                     "Unless appendfsync is always, a volume that loses its cache "
+                                     "without a reboot may go unnoticed"));
+    }
+}
+
+void log_note_lend(const struct node *node, struct recovery_options *options)
+{
+    if (node->log_note != NULL) {
+        volatile uint64_t *words = node->log_note->words;
+        options->noted_end = words[WORD_START] == node->cluster.meta.boots ? words[WORD_END] : 0;
+        options->end_note = &words[WORD_END];
+    }
+}
+
+/* The old end goes first, so that a kill between the two stores leaves a void note. */
+void log_note_renew(const struct node *node)
+{
+    if (node->log_note != NULL) {
+        node->log_note->words[WORD_END] = 0;
+        node->log_note->words[WORD_START] = node->cluster.meta.boots;
+    }
+}
+
+void log_note_close(struct node *node, bool is_clean)
+{
+    if (node->log_note != NULL) {
+        io_note_close(node->io, node->log_note, /* is_kept= */ !is_clean);
+        node->log_note = NULL;
+    }
+}
