@@ -475,6 +475,25 @@ TEST(transactions_pass_a_request_that_waits_for_the_disk)
     end_well(&nodes);
 }
 
+/* The script finds each key in the value before it, so its three reads outlast the timeout. */
+TEST(a_request_does_not_time_out_while_a_slow_disk_delivers_its_values)
+{
+    for (uint32_t i = 0; i < 3; i++) { /* alone, at the leader, and through another node */
+        struct several nodes = TIERED(15, i == 0 ? 1 : 3, "request-timeout", "2000");
+        struct machine *asked = i == 2 ? nodes.first : nodes.leader;
+        CHECK(replies(nodes.leader, "MSET ant bee bee cat cat dog", "+OK"));
+        cool_all(&nodes);
+        CHECK(replies(nodes.leader, "FAULT DISK DELAY 800", "+OK"));
+        CHECK(replies(asked,
+                      "EVAL \"local k = 'ant' for i = 1, 3 do k = redis.call('GET', k) end "
+                      "return k\" 0\r\nEVAL \"return 7\" 0",
+                      "$3\r\ndog\r\n:7\r\n"));
+        CHECK(replies(nodes.leader, "FAULT DISK DELAY 0", "+OK"));
+        wait_ms(&nodes, 2000);
+        end_well(&nodes);
+    }
+}
+
 TEST(reads_go_on_while_writes_wait)
 {
     struct several nodes = filled(6, 1);

@@ -87,12 +87,36 @@ static bool takes_turn(struct sources *waiting, const struct queued *item, bool 
     return false;
 }
 
+/* A request may need several reads in a row, and a slow disk then outlasts `request-timeout`.  So
+ * each read that returns to it counts as progress for its connection.  Other nodes can only be told
+ * that the whole group moves, so requests that have hardly waited do not count. */
+static void note_read(struct dispatch *dispatch, const struct replica *replica, struct queued *item)
+{
+    const struct shard *shard = dispatch->shard;
+    item->cold_ticket = 0;
+    if (shard->timer_ms - item->arrived_ms < shard->consensus->options.request_timeout_ms / 8) {
+        return;
+    }
+    for (struct queued *later = item; later != NULL; later = later->next) {
+        if (later->source.link == item->source.link &&
+            later->source.number == item->source.number) {
+            request_note_moved(later->request, shard->timer_ms);
+        }
+    }
+    if (dispatch->forward != NULL) {
+        forward_progress(dispatch->forward, replica->group, shard->consensus->now_ms);
+    }
+}
+
 /* Of one whose turn it is.  True: it goes on waiting, and so do those behind it. */
 static bool goes_on_waiting(struct dispatch *dispatch, const struct replica *replica,
                             struct sources *waiting, struct queued *item)
 {
     item->is_locked = queued_is_locked(dispatch, replica, item);
     if (LIKELY(!item->is_locked) && tier_is_read(dispatch->shard->tier, item->cold_ticket)) {
+        if (UNLIKELY(item->cold_ticket != 0)) {
+            note_read(dispatch, replica, item);
+        }
         return false;
     }
     if (item->is_locked && locks_are_known(dispatch->shard, replica)) {
