@@ -22,7 +22,7 @@
  *
  * From cluster version 0.7 on, a sender may set FORWARD_TAKES_REPEATED.  Then each answer from the
  * sessions is preceded by one of the kind FORWARD_ANSWER_REPEATED.  For a reply, that one has the
- * keys that the write has changed (db/changed_keys.h), or nothing.  And a read with an origin that
+ * keys that the write has used (db/changed_keys.h), or nothing.  And a read with an origin that
  * is not marked as a write is a shadow (request/exec/forward/forward_pairs.c).  The 32 bits
  * of `source` above its lowest 16 may hold the fingerprint of the patterns by which the request is
  * independent (request/common/independent.h).  With the next bit, a read asks for an answer of the

@@ -107,8 +107,8 @@ static bool have_key_in_common(const struct query *earlier, const struct query *
             step_is_among(step, " flushall flushdb swapdb ") ? UINT32_MAX : step->names;
         bool is_in_database = earlier->database == later->database ||
                               step_is_among(step, " flushall swapdb move copy ");
-        bool counts = is_write ? (step->command->flags & COMMAND_WRITE) != 0
-                               : !has_level(earlier) && !has_level(later);
+        bool counts = (is_write && (step->command->flags & COMMAND_WRITE) != 0) ||
+                      (!has_level(earlier) && !has_level(later));
         used |= counts && is_in_database ? names : 0;
     }
     return (read & used) != 0;
