@@ -4,7 +4,7 @@
  * A script need not name its keys.  So this list is logged and remembered in front of the answer to
  * a forwarded one.  If that is repeated, its node learns which reads it has passed
  * (request/exec/forward/forward_held.c).  A key that it has only read counts too, because the reads
- * of one key keep their order.  Release 0.7.0 lists only the keys that were changed.
+ * of one key keep their order.  Cluster version 0.7 lists only those that it may have changed.
  *
  *   u8 0, with which no reply begins; u8 count; for each key the low u32 of its keyspace_hash
  */

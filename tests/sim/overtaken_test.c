@@ -123,7 +123,7 @@ TEST(refused_writes_run_if_nothing_has_passed_them)
     several_free(&nodes);
 }
 
-/* A link can break between two answers that have changed places, so that only the refusal is lost. */
+/* Two answers may change places, and the link may break between them. */
 TEST(a_later_write_counts_although_it_is_answered_already)
 {
     struct several nodes = four(7, "1");
@@ -133,7 +133,9 @@ TEST(a_later_write_counts_although_it_is_answered_already)
     struct kept *refused = OWNER_OF(asked->minidb->cluster.forward->ages.next, struct kept, in_age);
     refused->first_id = UINT64_MAX; /* No answer finds it now. */
     sim_net_heal(nodes.world);
-    wait_ms(&nodes, 10);
+    for (uint32_t ms = 0; ms < 1000 && asked->minidb->cluster.forward->kept_count == 2; ms++) {
+        wait_ms(&nodes, 1);
+    }
     refused->first_id = refused->id;
     CHECK_EQ(asked->minidb->cluster.forward->kept_count, 1);
     crash_leader(&nodes);
@@ -216,6 +218,14 @@ TEST(a_later_write_that_still_waits_at_the_leader_is_withdrawn)
     CHECK(begins(ASK(scene.part, "CONFIG", "SET", "maxmemory", "0"), "+OK"));
     CHECK_EQ(scene.part->minidb->dispatch.queues.count, 1);
     break_link(&scene.nodes, asked);
+    const struct kept_group *group =
+        forward_group(asked->minidb->cluster.forward, replica_of(asked, scene.p)->group);
+    for (uint32_t i = 0; i < 100000 && group->inquiry.state != INQUIRY_ASKED; i++) {
+        pass(asked, MS / 200, /* until_answer= */ false);
+    }
+    CHECK_EQ(group->inquiry.state, INQUIRY_ASKED);
+    CHECK_EQ(scene.part->minidb->dispatch.queues.count, 1);
+    sim_net_clog(scene.nodes.world, scene.part->node, asked->node, 700 * MS);
     CHECK(begins(answers(asked, 1900), "+OK\r\n:2\r\n"));
     CHECK(begins(request(&scene, asked, "EXISTS {%p}n", 1000), ":0"));
     several_free(&scene.nodes);
@@ -270,6 +280,20 @@ TEST(a_script_keeps_an_error_that_looks_like_a_refusal)
         CHECK(begins(ASK(nodes.outsider, "GET", "n"), "$1\r\n1"));
         several_free(&nodes);
     }
+}
+
+/* The script runs after the repeated read, and so has not changed what that has seen. */
+TEST(such_an_error_costs_an_earlier_read_nothing)
+{
+    static const char script[] = "redis.call('DEL', 'k') return {err='BUSY mine'}";
+    struct several nodes = four(31, "1");
+    char requests[100];
+    (void)snprintf(requests, sizeof(requests), "GET k\r\nEVAL \"%s\" 1 n\r\n", script);
+    block(&nodes, nodes.leader, nodes.outsider, true);
+    send_unheard(&nodes, nodes.outsider, requests);
+    crash_leader(&nodes);
+    CHECK(begins(answers(nodes.outsider, 1500), "$3\r\nold\r\n-BUSY mine"));
+    several_free(&nodes);
 }
 
 TEST(a_read_only_script_cannot_have_itself_sent_again)

@@ -425,7 +425,8 @@ static void list_as_used(struct changed_keys *keys, const struct effects_key *ke
 bool effects_reach(struct effects *effects, uint32_t partition, const struct effects_key *key,
                    bool may_change)
 {
-    if (effects->changed != NULL) {
+    if (effects->changed != NULL &&
+        (may_change || feature_is_on(effects->keyspace->cluster_version, FEATURE_USED_KEYS))) {
         list_as_used(effects->changed, key);
     }
     bool is_inside =

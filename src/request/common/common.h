@@ -4,7 +4,6 @@
 #pragma once
 
 #include "answer/trace.h"
-#include "base/mutant.h"
 #include "command/calls.h"
 #include "replication/consensus.h"
 #include "request/common/dispatch.h"
@@ -114,18 +113,6 @@ static inline bool request_is_pop(const struct request *request)
            (command_effect(request->command, request->argc, request->argv) & COMMAND_POPS) != 0;
 }
 
-/* A script or transaction may run several times: as a trial, again after a lock, or in another
- * group.  Whether it does can depend on what it has drawn by chance, so fresh draws would skew its
- * odds.  Therefore every run gets the same seed, which follows from the request's place on its
- * connection.  The request has to be open. */
-static inline uint64_t request_seed(struct shard *shard, const struct request *request)
-{
-    if (!command_keeps_seed(request->command) || MUTANT(MUT_EACH_RUN_DRAWS)) {
-        return prng_next(&shard->prng);
-    }
-    return request->seed != 0 ? request->seed : asker_seed(&shard->answers, &request->asker);
-}
-
 /* See services/sizes.h. */
 static inline bool request_is_oversized(const struct shard *shard, const struct request *request)
 {
@@ -181,6 +168,11 @@ const struct asker *request_asker(struct request *request);
 void request_open(const struct dispatch *dispatch, struct request *request, bool is_write);
 /* The level at which a client's read is to be answered. */
 enum consistency request_level(const struct dispatch *dispatch, const struct request *request);
+/* A script or transaction may run several times: as a trial, again after a lock, or in another
+ * group.  Whether it does can depend on what it has drawn by chance, so fresh draws would skew its
+ * odds.  Therefore every run gets the same seed, which follows from the request's place on its
+ * connection.  The request has to be open. */
+uint64_t request_seed(struct shard *shard, const struct request *request);
 /* The number under which a client's requests are remembered: never that of a node. */
 uint64_t session_of_client(struct slice client);
 /* The read has just been deferred, and its answer cannot be logged.  If that is lost, the read has

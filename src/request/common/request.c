@@ -195,6 +195,14 @@ void request_open(const struct dispatch *dispatch, struct request *request, bool
     request->seed = 0;
 }
 
+uint64_t request_seed(struct shard *shard, const struct request *request)
+{
+    if (!command_keeps_seed(request->command) || MUTANT(MUT_EACH_RUN_DRAWS)) {
+        return prng_next(&shard->prng);
+    }
+    return request->seed != 0 ? request->seed : asker_seed(&shard->answers, &request->asker);
+}
+
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
 
 void request_note_unlogged(const struct request *read)

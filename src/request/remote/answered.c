@@ -66,7 +66,7 @@ static bool kept_answered(struct forward *forward, struct kept *kept, struct sli
         inquiry_note_answered(kept);
     }
     if (UNLIKELY(kept->may_expose)) {
-        held_note_answer(forward, kept, answer->id, resp);
+        held_note_answer(forward, kept, resp, answer);
     }
     if (UNLIKELY(kept->is_judged)) {
         held_keep(forward, kept, resp, version, borrowed);

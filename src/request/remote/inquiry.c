@@ -176,8 +176,8 @@ static void inquire(struct forward *forward, struct kept_group *group, struct ke
         *inquiry = (struct inquiry){ .state = INQUIRY_ASKED,
                                      .id = head.id,
                                      .due_ms = head.withdraws ? UINT64_MAX : other_ms };
-    } else {
-        inquiry->due_ms = forward->now_ms + RETRY_MS;
+    } else { /* A leader that becomes known restarts its group, which makes the inquiry due. */
+        inquiry->due_ms = group->route == NULL ? UINT64_MAX : forward->now_ms + RETRY_MS;
     }
     buffer_free(&body);
 }

@@ -22,6 +22,7 @@
 #include "partition/locks.h"
 #include "partition/overlay.h"
 #include "replication/consensus.h"
+#include "request/common/common.h"
 #include "request/common/replies.h"
 #include "request/exec/txn/span.h"
 #include "request/remote/remote.h"
@@ -712,9 +713,9 @@ bool inquired_answer(struct forward *forward, uint64_t link, uint64_t node, stru
     return false;
 }
 
-uint64_t asker_seed(const struct answers *answers, const struct asker *asker)
+uint64_t request_seed(struct shard *shard, const struct request *request)
 {
-    (void)answers, (void)asker;
+    (void)shard, (void)request;
     return 1;
 }
 

@@ -79,17 +79,18 @@ bool held_note_repeated(struct kept *kept, struct slice list)
     return list.size == 0;
 }
 
-void held_note_answer(struct forward *forward, struct kept *write, uint64_t id, struct slice resp)
+void held_note_answer(struct forward *forward, struct kept *write, struct slice resp,
+                      const struct forward_wire_answer *answer)
 {
     bool is_refusal =
         resp.data[0] == '-' && error_is_refusal(slice_make(resp.data + 1, resp.size - 1));
-    if (forward_leaves_open(resp) || (is_refusal && write->request.is_shadow)) {
+    if (write->request.is_shadow ? is_refusal : !answer->is_result && forward_leaves_open(resp)) {
         return;
     }
     struct request request = forward_kept_request(forward, write);
     /* A delegate runs its bundles as transactions, whose repetitions it does not announce. */
     if (write->changed == NULL && request_bundle_kind(&request) <= BUNDLE_OF_GROUP) {
-        write->not_before = sending_in(id);
+        write->not_before = sending_in(answer->id);
     }
     if (write->partner != NULL) {
         struct held *held = held_of(write->partner);

@@ -422,8 +422,9 @@ void held_keep(struct forward *forward, struct kept *read, struct slice resp, ui
                struct gap *gaps);
 /* FORWARD_ANSWER_REPEATED has come.  False: it is malformed. */
 MUST_USE bool held_note_repeated(struct kept *kept, struct slice list);
-/* A write that `may_expose` is about to be settled by the answer to the sending with this id. */
-void held_note_answer(struct forward *forward, struct kept *write, uint64_t id, struct slice resp);
+/* A write that `may_expose` is about to be settled by this answer, whose whole reply is `resp`. */
+void held_note_answer(struct forward *forward, struct kept *write, struct slice resp,
+                      const struct forward_wire_answer *answer);
 /* Has held_judge called in this turn, which answers the reads that wait for no write any more. */
 void held_wake(struct forward *forward);
 void held_judge(struct forward *forward);
