@@ -184,6 +184,10 @@ void sim_net_clog(struct sim_world *world, struct sim_node *from, struct sim_nod
                   uint64_t duration_ns);
 /* Unblocks and unclogs everything. */
 void sim_net_heal(struct sim_world *world);
+/* Calls `lost` with the bytes that a node has sent back to a node that had dialed it, when their
+ * connection ends before they are read.  NULL: stops. */
+void sim_net_loss_to(struct sim_world *world, void (*lost)(void *owner, struct slice bytes),
+                     void *owner);
 
 /* ── test clients ────────────────────────────────────────────────────────────────────────────── */
 

@@ -256,6 +256,8 @@ struct sim_world {
     } guest;
     uint64_t (*meter)(void *owner, bool is_send); /* NULL: there is none */
     void *meter_owner;
+    void (*lost)(void *owner, struct slice bytes); /* NULL: nobody is told */
+    void *lost_owner;
     struct prng prng_net;
     struct prng prng_turn;
     struct prng prng_datagram;

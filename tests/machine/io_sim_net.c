@@ -264,6 +264,22 @@ static void data_deliver(struct io_socket *from, struct io_socket *to, uint32_t 
     sim_trace(world, to->conn->nodes[to->side], "segment", bytes, crc32c(0, arrived, bytes));
 }
 
+void sim_net_loss_to(struct sim_world *world, void (*lost)(void *owner, struct slice bytes),
+                     void *owner)
+{
+    world->lost = lost;
+    world->lost_owner = owner;
+}
+
+/* `box` has bytes that this side has sent, and that nobody is going to read. */
+static void box_drop(const struct sim_conn *conn, uint32_t side, struct buffer *box)
+{
+    if (conn->world->lost != NULL && side == 1 && conn->nodes[0] != NULL && box->size > 0) {
+        conn->world->lost(conn->world->lost_owner, buffer_slice(box));
+    }
+    buffer_free(box);
+}
+
 static void packet_deliver(struct io_socket *from, struct sim_packet packet)
 {
     struct sim_conn *conn = from->conn;
@@ -271,7 +287,7 @@ static void packet_deliver(struct io_socket *from, struct sim_packet packet)
     struct io_socket *to = &conn->ends[1 - from->side];
     if (to->gone) {
         from->packets_count = 0;
-        buffer_free(&from->outbox);
+        box_drop(conn, from->side, &from->outbox);
         event_send(conn, SIM_EVENT_RESET, from->side, RESET_ANSWERS);
         return;
     }
@@ -448,7 +464,7 @@ void sim_socket_touch(struct io_socket *socket)
 static void line_cut(struct io_socket *end)
 {
     end->packets_count = 0;
-    buffer_free(&end->outbox);
+    box_drop(end->conn, end->side, &end->outbox);
 }
 
 /* As the kernel closes: with a reset when something was left unread, else after what was sent. */
@@ -459,7 +475,7 @@ static void end_close(struct io_socket *end, bool silent)
     }
     end->gone = true;
     bool was_read = end->inbox.size == 0;
-    buffer_free(&end->inbox);
+    box_drop(end->conn, 1 - end->side, &end->inbox);
     if (silent || !end->open || !was_read) {
         line_cut(end);
     }
@@ -482,7 +498,7 @@ static void end_break(struct io_socket *end, int error)
     end->connect_due = !end->open;
     line_cut(end);
     if (prng_chance(&end->conn->world->prng_net, 1, 2)) {
-        buffer_free(&end->inbox);
+        box_drop(end->conn, 1 - end->side, &end->inbox);
     }
     sim_trace(end->conn->world, end->conn->nodes[end->side], "broken", (uint64_t)error, 0);
     sim_socket_touch(end);

@@ -145,9 +145,10 @@ static bool may_go_next(const struct search *search, const struct query *query)
 
 /* ── the search ──────────────────────────────────────────────────────────────────────────────── */
 
-static bool agrees(struct search *search, const struct query *query, uint32_t late, uint32_t depth)
+static bool agrees(struct search *search, const struct query *query, uint32_t late,
+                   uint32_t refused, uint32_t depth)
 {
-    uint32_t done = model_run(search->model, search->round, query, late);
+    uint32_t done = model_run(search->model, search->round, query, late, refused);
     if (done < query->count &&
         (depth * STEPS_BOUND + done > search->deepest || search->obstacle.size == 0)) {
         const struct step *step = &query->steps[done];
@@ -190,6 +191,35 @@ static bool place(struct search *search, uint32_t at, uint32_t depth)
     return is_found;
 }
 
+/* Returns the steps of a script that may have got OOM without anybody hearing of it. */
+static uint32_t unheard_refusals(const struct round *round, const struct query *query)
+{
+    uint32_t steps = 0;
+    for (uint32_t i = 0;
+         round_has_limit(round, LIMIT_MEMORY) && query_is_script(query) && i < query->count; i++) {
+        const struct step *step = &query->steps[i];
+        bool is_unheard = query->fate != FATE_DONE || value_is_error(&step->reply, "UNHEARD");
+        steps |= (uint32_t)(is_unheard && (step->command->flags & COMMAND_DENYOOM) != 0) << i;
+    }
+    return steps;
+}
+
+/* A script that has begun to write is refused nothing more, so its refused calls come first.  True:
+ * the order could be completed with such calls left out. */
+static bool place_in_part(struct search *search, uint32_t at, uint32_t depth)
+{
+    const struct query *query = search->queries[at];
+    uint32_t refused = 0;
+    for (uint32_t left = unheard_refusals(search->round, query); left != 0; left &= left - 1) {
+        refused |= left & -left;
+        if (agrees(search, query, /* late= */ 0, refused, depth) && place(search, at, depth)) {
+            return true;
+        }
+        model_restore(search->model, depth);
+    }
+    return false;
+}
+
 /* True: the order so far can be completed, and the model is in its last state. */
 static bool extend(struct search *search, uint32_t depth)
 {
@@ -202,7 +232,8 @@ static bool extend(struct search *search, uint32_t depth)
     for (uint32_t i = 0; i < search->count; i++) {
         is_complete &= search->is_placed[i] || search->queries[i]->fate != FATE_DONE;
     }
-    if (is_complete && agrees(search, &search->round->audit, /* late= */ 0, depth)) {
+    if (is_complete &&
+        agrees(search, &search->round->audit, /* late= */ 0, /* refused= */ 0, depth)) {
         return true;
     }
     model_save(model, depth);
@@ -216,7 +247,7 @@ static bool extend(struct search *search, uint32_t depth)
             if (late != 0 && late != all && search->waiver != WAIVES_TIME) {
                 continue;
             }
-            bool does_agree = agrees(search, query, late, depth);
+            bool does_agree = agrees(search, query, late, /* refused= */ 0, depth);
             bool is_same = model_hash(model) == state;
             if (does_agree && (!is_same || query->fate == FATE_DONE) && place(search, i, depth)) {
                 return true;
@@ -228,6 +259,9 @@ static bool extend(struct search *search, uint32_t depth)
             if (model_hash(model) != state) {
                 model_restore(model, depth);
             }
+        }
+        if (place_in_part(search, i, depth)) {
+            return true;
         }
     }
     return false;
@@ -254,11 +288,11 @@ static bool search_run(struct search *search, enum waiver waiver)
 static bool replay(struct search *search)
 {
     for (uint32_t i = 0; i < search->count; i++) {
-        if (!agrees(search, search->queries[i], /* late= */ 0, i)) {
+        if (!agrees(search, search->queries[i], /* late= */ 0, /* refused= */ 0, i)) {
             return false;
         }
     }
-    return agrees(search, &search->round->audit, /* late= */ 0, search->count);
+    return agrees(search, &search->round->audit, /* late= */ 0, /* refused= */ 0, search->count);
 }
 
 /* ── a round ─────────────────────────────────────────────────────────────────────────────────── */
@@ -304,7 +338,7 @@ static size_t text_bytes(const struct value *value)
 /* The model, as the round began, answers this read with ERR, or with half of what may be kept. */
 static bool is_mistaken_or_long(const struct round *round, const struct query *read)
 {
-    (void)model_run(round->life->model, round, read, /* late= */ 0);
+    (void)model_run(round->life->model, round, read, /* late= */ 0, /* refused= */ 0);
     const struct value *reply = model_reply(round->life->model);
     return value_is_error(reply, "ERR") || text_bytes(reply) > LOGGED_ANSWER_BYTES_MAX / 2;
 }
@@ -355,14 +389,32 @@ static bool is_cut_short(const struct round *round, const struct query *query)
            round->is_cut_short[query->client];
 }
 
+/* A script or transaction may count as a write although none of its calls is one. */
+static bool may_write(const struct query *query)
+{
+    return query_writes(query) || query->form >= FORM_MULTI;
+}
+
+/* A write that is sent again may meet a full leader, or may have been overtaken while it was
+ * refused.  In the first case its node does not know what has become of the earlier sending. */
+static bool is_refused_repetition(const struct round *round, const struct query *query)
+{
+    return round->limits != 0 && !round_keeps_leaders(round) && may_write(query) &&
+           (value_is_error(&query->error, "UNKNOWN a retry of the write was refused") ||
+            query_is_overtaken(query));
+}
+
 /* A request that did not run has a reason that the manual names. */
 static bool has_reason(const struct round *round, const struct query *query)
 {
+    if (value_limit(&query->error) != LIMITS) {
+        return round_has_limit(round, value_limit(&query->error)) && may_write(query);
+    }
     if (query->error.type != 0 || query->reply.type == 0) {
         bool is_at_all = has_level(query) && step_has_word(&query->steps[0], "ALL");
         return round_may_hurt(round, query->node) || is_overwritten(round, query) ||
                is_cut_short(round, query) || independent_has_strayed(round, query) ||
-               (is_at_all && !round_is_healthy(round));
+               is_refused_repetition(round, query) || (is_at_all && !round_is_healthy(round));
     }
     if (query->form == FORM_WATCHED && query->reply.type == '_') {
         /* Of a missing key or a stream, a replica knows nothing from before its start or copy. */

@@ -461,14 +461,16 @@ static bool step_run(struct model *model, const struct round *round, const struc
 }
 
 uint32_t model_run(struct model *model, const struct round *round, const struct query *query,
-                   uint32_t late)
+                   uint32_t late, uint32_t refused)
 {
     uint32_t done = 0;
     thresholds = model->thresholds;
     select_database(model, query->database);
     for (; done < query->count; done++) {
         model->now_ms = (late >> done % 32 & 1) != 0 ? query->answered_ms : query->sent_ms;
-        if (!step_run(model, round, query, &query->steps[done])) {
+        const struct step *step = &query->steps[done];
+        bool is_refused = (refused >> done % 32 & 1) != 0 || value_is_refusal(&step->reply);
+        if (!is_refused && !step_run(model, round, query, step)) {
             break;
         }
     }

@@ -227,8 +227,10 @@ static uint32_t arrivals(const struct observer *observer, uint32_t serial, uint3
 static bool messages_keep_order(const struct round *round, const struct query *earlier,
                                 const struct query *later)
 {
+    bool has_cut =
+        round->event == EVENT_CUT || round->event == EVENT_DEAF || round->event == EVENT_RESET;
     return earlier == later ||
-           ((round->event != EVENT_CUT || round_has_one_group(round)) &&
+           ((!has_cut || round_has_one_group(round)) &&
             order_is_promised(round, round->life->plan.orders_pipelines, earlier, later));
 }
 

@@ -69,6 +69,59 @@ static void probe_make(struct round *round, struct step *out)
     }
 }
 
+/* Appends a command on a set of names, which gives each of them a new value if `has_values`. */
+static void hot_make(struct round *round, struct step *out, const char *command, uint32_t names,
+                     bool has_values)
+{
+    struct buffer line = { 0 };
+    for (; names != 0; names &= names - 1) {
+        buffer_printf(&line, " %s", round->life->plan.names[__builtin_ctz(names)]);
+        if (has_values) {
+            buffer_printf(&line, " %u", round->life->serial);
+        }
+    }
+    step_make(round, out, "%s%.*s", command, (int)line.size, line.data);
+    buffer_free(&line);
+}
+
+static void stock_make(struct round *round, struct query *out)
+{
+    out->count = 1;
+    hot_make(round, out->steps, "mset", round->life->hot_names, /* has_values= */ true);
+}
+
+static uint32_t hot_name_draw(struct life *life)
+{
+    uint32_t names = life->hot_names;
+    for (uint64_t n = prng_below(&life->prng, (uint64_t)__builtin_popcount(names)); n > 0; n--) {
+        names &= names - 1;
+    }
+    return names & -names;
+}
+
+/* MIX_CHURN: a full node refuses the commands with values, and carries out the others. */
+static void churn_make(struct round *round, struct step *out)
+{
+    static const struct {
+        const char *command;
+        bool has_values, has_two_keys;
+    } calls[] = {
+        { "set", true, false }, { "set", true, false },     { "append", true, false },
+        { "mset", true, true }, { "del", false, false },    { "del", false, false },
+        { "del", false, true }, { "getdel", false, false }, { "get", false, false },
+    };
+    uint64_t at = prng_below(&round->life->prng, ARRAY_COUNT(calls));
+    uint32_t names = hot_name_draw(round->life);
+    names |= calls[at].has_two_keys ? hot_name_draw(round->life) : 0;
+    hot_make(round, out, calls[at].command, names, calls[at].has_values);
+}
+
+static void watch_make(struct round *round, struct query *out)
+{
+    out->count = 1;
+    hot_make(round, out->steps, "mget", round->life->hot_names, /* has_values= */ false);
+}
+
 static void random_draw(struct round *round, struct query *out)
 {
     static const enum form forms[] = { FORM_NUMBERED, FORM_MULTI, FORM_MULTI,   FORM_WATCHED,
@@ -83,13 +136,15 @@ static void random_draw(struct round *round, struct query *out)
     }
     out->count = out->form < FORM_MULTI || round->mix == MIX_TURNS
                      ? 1
-                     : 1 + (uint32_t)prng_below(prng, STEPS_MAX - 1);
+                     : 1 + (uint32_t)prng_below(prng, round->mix == MIX_CHURN ? 2 : STEPS_MAX - 1);
     out->is_queued = query_is_script(out) && round->mix != MIX_TURNS && prng_chance(prng, 1, 5);
     uint32_t first = out->form == FORM_WATCHED;
     out->count += first;
     for (uint32_t i = first; i < out->count; i++) {
         if (round->mix == MIX_PROBES) {
             probe_make(round, &out->steps[i]);
+        } else if (round->mix == MIX_CHURN) {
+            churn_make(round, &out->steps[i]);
         } else {
             step_draw(round, out->form, &out->steps[i]);
         }
@@ -114,9 +169,11 @@ void query_draw(struct round *round, struct query *out)
 {
     size_t most = round->mix == MIX_DEADLINES ? 1 + 2 * NAMES_MAX : STEPS_MAX;
     out->steps = arena_alloc(&round->arena, most * sizeof(out->steps[0]));
-    (round->mix == MIX_BURSTS      ? burst_make
-     : round->mix == MIX_DEADLINES ? deadlines_make
-                                   : random_draw)(round, out);
+    (round->mix == MIX_BURSTS                                 ? burst_make
+     : round->mix == MIX_DEADLINES                            ? deadlines_make
+     : round->mix == MIX_STOCK                                ? stock_make
+     : round->mix == MIX_CHURN && client_watches(out->client) ? watch_make
+                                                              : random_draw)(round, out);
 }
 
 /* ── on the wire ─────────────────────────────────────────────────────────────────────────────── */
@@ -277,13 +334,26 @@ void query_encode(struct round *round, struct query *query, uint32_t *database, 
 
 const char *value_cluster_error(const struct value *value)
 {
-    static const char *const words[] = { "UNKNOWN", "NOQUORUM", "TRYAGAIN", "CLUSTERDOWN" };
+    static const char *const words[] = { "UNKNOWN",     "NOQUORUM", "TRYAGAIN",
+                                         "CLUSTERDOWN", "OOM ",     "MISCONF " };
     for (uint32_t i = 0; i < ARRAY_COUNT(words); i++) {
         if (value_is_error(value, words[i])) {
             return words[i];
         }
     }
     return NULL;
+}
+
+bool value_is_refusal(const struct value *value)
+{
+    return value_cluster_error(value) != NULL && !value_is_error(value, "UNKNOWN");
+}
+
+enum limit value_limit(const struct value *value)
+{
+    return value_is_error(value, "OOM ")       ? LIMIT_MEMORY
+           : value_is_error(value, "MISCONF ") ? LIMIT_DISK
+                                               : LIMITS;
 }
 
 void query_answer(struct query *query, uint32_t nth, const struct value *reply)
@@ -332,10 +402,11 @@ void query_print(const struct query *query)
                                               "EVAL",  "EVALSHA", "FCALL" };
     struct buffer line = { 0 };
     buffer_printf(&line,
-                  "  client %u, db %u, %s, declared %x, sent %" PRIu64 " answered %" PRIu64
-                  ", at %" PRIu64 " to %" PRIu64 " s ",
-                  query->client, query->database, forms[query->form], query->declared, query->sent,
-                  query->answered, query->sent_ms / 1000 % 1000, query->answered_ms / 1000 % 1000);
+                  "  client %u at node %u, db %u, %s, declared %x, sent %" PRIu64
+                  " answered %" PRIu64 ", at %" PRIu64 " to %" PRIu64 " s ",
+                  query->client, query->node + 1, query->database, forms[query->form],
+                  query->declared, query->sent, query->answered, query->sent_ms / 1000 % 1000,
+                  query->answered_ms / 1000 % 1000);
     if (query->fate != FATE_DONE) {
         value_print(&query->reply, &line);
     }

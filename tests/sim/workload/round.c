@@ -4,10 +4,12 @@
 #include "workload/workload.h"
 
 #include "base/assert.h"
+#include "base/order.h"
 
 enum {
     PATIENCE_S = 120,
     DOUBTS_MAX = 6,
+    WATCH_THINK_US = 10000,
 };
 
 struct client {
@@ -37,6 +39,10 @@ static void client_draw(struct round *round, struct client *client, uint32_t num
         client->depth = round->mix == MIX_BURSTS && number == 0 ? BURST_KEYS : 1;
     }
     client->think_us = client->depth < count ? 4 * life->plan.latency_us : 0;
+    if (round->mix == MIX_CHURN) { /* a watcher has to span a fault, which outlasts a pipeline */
+        client->depth = client_watches(number) ? 1 : count;
+        client->think_us = client_watches(number) ? WATCH_THINK_US + 20 * life->plan.latency_us : 0;
+    }
     client->awaits_hello = prng_chance(prng, 1, 3);
     uint32_t node = (uint32_t)prng_below(prng, nodes_count(life->nodes));
     connection_open(life->nodes, &client->connection, node);
@@ -116,23 +122,29 @@ static uint64_t event_step(struct round *round, uint32_t nth)
         return UINT64_MAX;
     }
     if (nth > 0) {
-        nodes_heal(life->nodes);
+        nodes_go_on(life->nodes, round->event);
         return UINT64_MAX;
     }
     nodes_begin(life->nodes, round->event);
     if (round->event == EVENT_STOP || round->event == EVENT_DRAIN) {
         return UINT64_MAX;
     }
-    return now_ns + draw_ns(life, 2 * UINT64_C(1000) * life->plan.request_timeout_ms);
+    /* A deaf node is to repeat its requests, so it mostly hears again before they time out. */
+    uint64_t timeout_us = UINT64_C(1000) * life->plan.request_timeout_ms;
+    return now_ns + draw_ns(life, round->event == EVENT_DEAF ? 3 * timeout_us / 4 : 2 * timeout_us);
 }
 
 static void converse(struct round *round, struct client *clients)
 {
     struct life *life = round->life;
+    uint64_t limits_ns = limits_begin(round);
     uint64_t end_ns = nodes_now_ns(life->nodes) + NS_PER_MILLISECOND * 1000 * PATIENCE_S;
     uint64_t latency_us = life->plan.latency_us;
     uint32_t nth = 0;
-    uint64_t event_ns = nodes_now_ns(life->nodes) + draw_ns(life, 30 * latency_us);
+    uint64_t event_ns = nodes_now_ns(life->nodes) + draw_ns(life, (round->event == EVENT_DEAF ? 4
+                                                                   : round->limits != 0       ? 12
+                                                                                        : 30) *
+                                                                      latency_us);
     bool is_slow =
         round->event == EVENT_REGROUP || round->event == EVENT_JOIN || round->event == EVENT_DRAIN;
     if (is_slow) { /* clients would be done before anything happens */
@@ -146,7 +158,10 @@ static void converse(struct round *round, struct client *clients)
         if (nodes_now_ns(life->nodes) >= event_ns) {
             event_ns = event_step(round, nth++);
         }
-        uint64_t until_ns = event_ns < end_ns ? event_ns : end_ns;
+        if (nodes_now_ns(life->nodes) >= limits_ns) {
+            limits_ns = limits_step(round);
+        }
+        uint64_t until_ns = min_u64(min_u64(event_ns, limits_ns), end_ns);
         bool is_done = nth > 0;
         for (uint32_t i = 0; i < round->clients; i++) {
             uint64_t wake_ns = client_step(round, &clients[i]);
@@ -189,9 +204,14 @@ static void round_draw(struct round *round, struct client *clients)
     static const struct {
         uint32_t clients_min, clients_max, queries_min, queries_max; /* of each */
     } sizes[] = {
-        [MIX_RANDOM] = { 1, CLIENTS_MAX, 1, 12 }, [MIX_LONG] = { 1, 1, 1, 1000 },
-        [MIX_TURNS] = { 1, 1, 500, 1500 },        [MIX_BURSTS] = { 3, 3, 12, 12 },
-        [MIX_DEADLINES] = { 1, 1, 1, 1 },         [MIX_PROBES] = { CLIENTS_MAX, CLIENTS_MAX, 4, 8 },
+        [MIX_RANDOM] = { 1, CLIENTS_MAX, 1, 12 },
+        [MIX_LONG] = { 1, 1, 1, 1000 },
+        [MIX_TURNS] = { 1, 1, 500, 1500 },
+        [MIX_BURSTS] = { 3, 3, 12, 12 },
+        [MIX_DEADLINES] = { 1, 1, 1, 1 },
+        [MIX_PROBES] = { CLIENTS_MAX, CLIENTS_MAX, 4, 8 },
+        [MIX_STOCK] = { 1, 1, 1, 1 },
+        [MIX_CHURN] = { 3, CLIENTS_MAX, 3, DOUBTS_MAX },
     };
     uint32_t most = sizes[round->mix].queries_max * (round->mix == MIX_BURSTS ? BURST_KEYS : 1);
     round->clients = between(prng, sizes[round->mix].clients_min, sizes[round->mix].clients_max);
@@ -205,7 +225,10 @@ static void round_draw(struct round *round, struct client *clients)
     for (uint32_t i = 0; i < round->clients; i++) {
         uint32_t count =
             between(prng, sizes[round->mix].queries_min, sizes[round->mix].queries_max);
-        count = round->mix == MIX_BURSTS && i == 0 ? most : count;
+        count =
+            (round->mix == MIX_BURSTS && i == 0) || (round->mix == MIX_CHURN && client_watches(i))
+                ? most
+                : count;
         /* Each request in doubt doubles what the judge has to try. */
         client_draw(round, &clients[i], i,
                     round_is_healthy(round) || count < DOUBTS_MAX ? count : DOUBTS_MAX);
@@ -252,10 +275,10 @@ static void note_cut_replies(struct round *round, const struct client *clients)
     }
 }
 
-void round_run(struct life *life, enum event event, enum mix mix)
+void round_run(struct life *life, enum event event, enum mix mix, uint32_t limits)
 {
     struct round round = {
-        .life = life, .event = event, .mix = mix, .groups_before = life->groups
+        .life = life, .event = event, .mix = mix, .limits = limits, .groups_before = life->groups
     };
     struct client clients[CLIENTS_MAX];
     life->rounds++;
@@ -271,15 +294,16 @@ void round_run(struct life *life, enum event event, enum mix mix)
     for (uint32_t i = 0; i < round.clients; i++) {
         connection_close(&clients[i].connection);
     }
-    nodes_end(life->nodes, event);
+    nodes_end(life->nodes, &round);
     round_count(&round);
+    limits_count(&round);
     if (!life->has_failed) {
         observer_audit(&round);
     }
     bool is_judged = !life->has_failed && judge_round(&round);
     if (life->is_traced || life->has_failed) {
-        printf("round with event %u and mix %u, %u groups, then %u\n", event, mix,
-               round.groups_before, life->groups);
+        printf("round with event %u and mix %u, limits %x, %u groups, then %u\n", event, mix,
+               limits, round.groups_before, life->groups);
         for (uint32_t i = 0; life->is_traced && i < round.count; i++) {
             query_print(&round.queries[i]);
         }

@@ -6,6 +6,7 @@
  *   query.c     calls as a request: alone, numbered, in MULTI or in a script
  *   nodes.c     the cluster, and connections to it
  *   round.c     clients send their pipelines at the same time, while an event happens
+ *   limits.c    memory and disks fill up and get room again, in the midst of a round
  *   observer.c  a client that subscribes and caches, and reads all keys after each round
  *   model.c     one keyspace that runs one call after the other
  *   judge.c     the search for an order of a round in which the model gives the same replies
@@ -46,6 +47,8 @@ struct plan {
     bool orders_pipelines, has_leases, has_events;
     /* In a drill, no client of another node may notice that one node fails (I58). */
     bool is_drill;
+    /* Some of its rounds have limits of memory and disk. */
+    bool has_limits;
     uint32_t request_timeout_ms;
     uint32_t rows_count;
     uint16_t rows[COMMANDS_COUNT + SUBCOMMANDS_COUNT]; /* the ids of the commands */
@@ -59,6 +62,14 @@ struct plan {
     uint32_t independent;
 };
 
+enum limit { LIMIT_MEMORY, LIMIT_DISK, LIMITS };
+
+struct limit_counts {
+    uint64_t lives;
+    uint64_t out_of_memory, disk_full, overtaken; /* requests with such a reply */
+    uint64_t lost; /* refusals that never reached the node that had asked */
+};
+
 /* What a run adds up over its lives. */
 struct totals {
     uint64_t rounds, rounds_given_up, queries, calls;
@@ -66,6 +77,7 @@ struct totals {
     uint64_t reads_overwritten, replies_cut_short;
     uint64_t succeeded[ROWS_MAX]; /* by row: replies that were no error */
     struct tiering_counts tiering;
+    struct limit_counts limits;
 };
 
 struct life {
@@ -84,6 +96,7 @@ struct life {
     uint32_t serial;      /* of calls */
     uint32_t victim;      /* the node that fails or leaves in this round, or NO_NODE */
     const char *focus[2]; /* of the last round */
+    uint32_t hot_names;   /* a set: the keys of MIX_STOCK and MIX_CHURN */
     bool has_code;        /* the cluster has query_library and query_script */
     char script_sha[48];
     struct buffer libraries; /* a reply of FUNCTION DUMP */
@@ -140,7 +153,7 @@ struct query {
     uint32_t declared; /* of a script, a set of names */
     uint32_t replies;  /* that it gets on the wire; the last one is `reply` */
     struct value reply;
-    struct value error; /* the first of them that only a cluster gives */
+    struct value error; /* the first of them that only a cluster or a limit gives */
     enum fate fate;
     uint64_t sent, answered;       /* by life->clock */
     uint64_t sent_ns, answered_ns; /* by the world's */
@@ -150,6 +163,11 @@ struct query {
 static inline bool query_is_script(const struct query *query)
 {
     return query->form >= FORM_EVAL;
+}
+
+static inline bool query_is_overtaken(const struct query *query)
+{
+    return value_is_error(&query->error, "TRYAGAIN ") && value_is_error(&query->error, "overtaken");
 }
 
 static inline const char *row_group(const struct command *command)
@@ -179,11 +197,13 @@ enum event {
     EVENT_CRASH,
     EVENT_CUT,
     EVENT_BLACKOUT, /* all nodes lose their power */
-    EVENTS,         /* Only drills draw the events after this count. */
+    EVENTS,         /* Only drills and rounds with limits draw the events after this count. */
     EVENT_STOP,
     EVENT_PAUSE,
     EVENT_STALL, /* of a disk */
     EVENT_DRAIN,
+    EVENT_DEAF,  /* a one-way cut: a node sends, but hears nothing from some others */
+    EVENT_RESET, /* the links of a node break */
 };
 
 /* What the clients of a round send. */
@@ -194,6 +214,8 @@ enum mix {
     MIX_BURSTS,    /* one writes a few keys in turn, and the others read them all at once */
     MIX_DEADLINES, /* one lets all keys expire at the next tick ... */
     MIX_PROBES,    /* ... and all look at several keys in each request */
+    MIX_STOCK,     /* one sets a few keys ... */
+    MIX_CHURN,     /* ... and some write and delete them in pipelines, while others watch */
 };
 
 struct round {
@@ -203,6 +225,8 @@ struct round {
     enum mix mix;
     uint32_t clients;
     uint32_t groups_before;
+    uint32_t limits;       /* a set: these come and go */
+    uint32_t full[LIMITS]; /* the set of nodes that are at each limit now */
     /* These clients have lost their connections in the middle of a long reply. */
     bool is_cut_short[CLIENTS_MAX];
     const char *focus[2]; /* most calls are of these groups of commands */
@@ -211,16 +235,27 @@ struct round {
     struct query audit;    /* the observer's reads, when all is at rest */
 };
 
-/* No node fails and no link is cut. */
+static inline bool round_has_limit(const struct round *round, enum limit limit)
+{
+    return (round->limits >> limit & 1) != 0;
+}
+
+/* No node fails, no link is cut, and no disk is full. */
 static inline bool round_is_healthy(const struct round *round)
 {
-    return round->event < EVENT_CRASH;
+    return round->event < EVENT_CRASH && !round_has_limit(round, LIMIT_DISK);
 }
 
 /* Whether the node's clients may see more than a pause. */
 static inline bool round_may_hurt(const struct round *round, uint32_t node)
 {
     return round->life->plan.is_drill ? node == round->life->victim : !round_is_healthy(round);
+}
+
+/* In MIX_CHURN such a client only reads. */
+static inline bool client_watches(uint32_t client)
+{
+    return client == 1;
 }
 
 static inline bool round_is_long(const struct round *round)
@@ -230,7 +265,7 @@ static inline bool round_is_long(const struct round *round)
 
 static inline bool round_keeps_leaders(const struct round *round)
 {
-    return round->event < EVENT_REGROUP;
+    return round->event < EVENT_REGROUP && round_is_healthy(round);
 }
 
 static inline bool round_has_one_group(const struct round *round)
@@ -238,7 +273,21 @@ static inline bool round_has_one_group(const struct round *round)
     return round->groups_before == 1 && round->life->groups == 1;
 }
 
-void round_run(struct life *life, enum event event, enum mix mix);
+void round_run(struct life *life, enum event event, enum mix mix, uint32_t limits);
+
+/* limits.c */
+void limits_draw(struct plan *plan, uint64_t seed);
+/* Draws a round with limits, and runs it. */
+void limits_run(struct life *life);
+/* Both return the time of the next step; UINT64_MAX: the round has no limits. */
+uint64_t limits_begin(struct round *round);
+uint64_t limits_step(struct round *round);
+/* After each round. */
+void limits_count(const struct round *round);
+/* These replies of one node will never reach the other; `counts` is a struct limit_counts. */
+void limits_note_loss(void *counts, struct slice bytes);
+/* Prints the counts.  False: there were many such lives, and they have met too little. */
+MUST_USE bool limits_report(const struct limit_counts *sum);
 
 /* draw.c */
 bool row_is_drawn(const struct command *command);
@@ -263,8 +312,12 @@ void query_answer(struct query *query, uint32_t nth, const struct value *reply);
 /* An XREADGROUP that waits may create its consumer long before it reads, as in Redis. */
 bool query_may_join(const struct query *query);
 bool query_writes(const struct query *query);
-/* UNKNOWN, NOQUORUM and their like; NULL: it is no such error. */
+/* UNKNOWN, NOQUORUM, OOM and their like; NULL: it is no such error. */
 const char *value_cluster_error(const struct value *value);
+/* Whether it is such an error, and says that nothing was done. */
+bool value_is_refusal(const struct value *value);
+/* The limit that this error reports; LIMITS: none. */
+enum limit value_limit(const struct value *value);
 void step_print(const struct step *step, struct buffer *out);
 void query_print(const struct query *query);
 
@@ -290,9 +343,14 @@ void nodes_tick(struct nodes *nodes);
 void nodes_begin(struct nodes *nodes, enum event event);
 /* Returns how many long replies the node has cut short since the last call. */
 uint64_t nodes_take_lost_loans(struct nodes *nodes, uint32_t node);
-void nodes_heal(struct nodes *nodes);
-/* Heals, and waits until all that it has begun is over. */
-void nodes_end(struct nodes *nodes, enum event event);
+/* Returns the set of nodes that take themselves for the partition's leader. */
+uint32_t nodes_leaders(const struct nodes *nodes, uint32_t partition);
+/* From now on this set of nodes is at the limit, and all others have room. */
+void nodes_limit(struct nodes *nodes, enum limit limit, uint32_t full);
+/* What the event does after a while, which is usually to heal. */
+void nodes_go_on(struct nodes *nodes, enum event event);
+/* Heals, lifts the limits, and waits until all that the round has begun is over. */
+void nodes_end(struct nodes *nodes, const struct round *round);
 /* After a round: the consumer of the stream of changes, if there is one, equals the cluster. */
 void nodes_audit(struct nodes *nodes, enum event event);
 
@@ -323,9 +381,10 @@ struct model *model_new(struct life *life);
 void model_free(struct model *model);
 void model_flush(struct model *model);
 /* Runs the set of steps `late` at the time of the request's reply, and the others at the time of
- * its sending.  Returns how many got the cluster's reply; it stops at the first that does not. */
+ * its sending.  It leaves out the set `refused`, and the steps whose replies are refusals.  Returns
+ * how many got the cluster's reply; it stops at the first that does not. */
 uint32_t model_run(struct model *model, const struct round *round, const struct query *query,
-                   uint32_t late);
+                   uint32_t late, uint32_t refused);
 /* Its own reply to the last step that it ran. */
 const struct value *model_reply(const struct model *model);
 /* It changes with each write, and is the same whichever way writes to different keys are mixed. */
