@@ -5,11 +5,13 @@ import contextlib
 import re
 import shutil
 import signal
+import socket
 import tempfile
 from pathlib import Path
 
 import cluster
 import harness
+from relay import Relay
 from test_archive import SMALL, Follower, Tool, spans
 from test_moving import all_of, run
 from test_standby import apply, ask, catch_up, transfers
@@ -136,8 +138,8 @@ class LostWrites(Case):
                 ask(self.source, "RPUSH", name, number)
             catch_up(self.source, self.port)
 
-    def follower(self, state="state"):
-        tool = self.enterContext(Tool("-p", self.port, "import", "--follow", "--standby",
+    def follower(self, state="state", *options):
+        tool = self.enterContext(Tool("-p", self.port, "import", "--follow", "--standby", *options,
                                       "--state-dir", self.home / state, f"127.0.0.1:{self.source}"))
         tool.says("all is here")
         return tool
@@ -184,7 +186,7 @@ class LostWrites(Case):
         ask(self.source, "RPUSH", "early", 1)
         self.recovers(self.follower(), "begins anew")
 
-    def cluster_recovers(self, groups, how):
+    def cluster_follows(self, groups):
         nodes = self.enterContext(cluster.Quick(3, *SMALL, groups=groups))
         self.port, self.nodes = nodes[0].port, nodes.nodes
         applier = self.follower()
@@ -193,13 +195,74 @@ class LostWrites(Case):
         self.remember()
         for node in self.nodes:
             node.options += ["--data-moved", "yes"]
-        self.recovers(applier, how)
+        return applier
 
     def test_a_cluster_with_one_group_goes_back(self):
-        self.cluster_recovers(1, "goes back")
+        self.recovers(self.cluster_follows(1), "goes back")
 
-    def test_several_groups_get_a_new_base(self):
-        self.cluster_recovers(4, "begins anew")
+    def test_several_groups_keep_their_keys_until_a_new_base_is_allowed(self):
+        applier, kept = self.cluster_follows(4), all_of(self.source)
+        self.write()
+        self.forget()
+        applier.says("the standby has lost its latest changes")
+        self.assertIn("cannot go back", applier.said)
+        self.assertIn("--replace copies all anew", self.ends(applier, 1))
+        self.assertIn("has no position", self.ends(self.applier(self.source, self.port), 1))
+        position = status_of(self.port)[b"position"].decode()
+        self.assertRegex(position, "^[0-9a-f]{8}0{8}-0{16}$")
+        other = self.server().port
+        self.assertIn("--new-source", self.ends(self.applier(other, self.port, "--replace"), 1))
+        self.assertEqual(all_of(self.port), kept)
+        self.follower("state", "--replace")
+        self.write()
+        self.assertEqual(all_of(self.port), all_of(self.source))
+
+    def test_the_replies_that_replicas_keep_do_not_tell_of_groups(self):
+        for verb in "BEGIN", "CLAIM":
+            self.assertEqual(ask(self.port, "STANDBY", verb, 7)[-2], b"move")
+
+
+class Straggler(Relay):
+    """Lets a copy of a batch that was refused for memory arrive just before the next batch, when
+    the standby has room again."""
+
+    request, refused, has_arrived = b"", b"", False
+
+    def _pass_on(self, source, to, left):
+        with contextlib.suppress(OSError):
+            is_reply = source.getpeername()[1] == self.server_port
+            while data := source.recv(65536):
+                if is_reply and data.startswith(b"-OOM"):
+                    self.refused = self.request
+                elif not is_reply and b"APPLY" in data:
+                    self.request = data
+                    if self.refused and not self.has_arrived:
+                        self.arrive()
+                to.sendall(data)
+
+    def arrive(self):
+        ask(self.server_port, "CONFIG", "SET", "maxmemory", 0)
+        with socket.create_connection(("127.0.0.1", self.server_port)) as late:
+            late.sendall(self.refused)
+            self.has_arrived = late.recv(1) != b"-"
+
+
+class LateCopies(Case):
+    def test_a_batch_that_was_refused_for_memory_is_applied_once(self):
+        source, target = self.server().port, self.server().port
+        ask(source, "SET", "ballast", "x" * (74 << 20))  # This exceeds the extra room too.
+        first = self.applier(source, target)
+        first.says("all is here")
+        first.stop()
+        ask(target, "CONFIG", "SET", "maxmemory", "8mb")
+        for number in range(20):
+            ask(source, "RPUSH", "list", number)
+        relay = self.enterContext(Straggler(target))
+        shutil.rmtree(self.home / "state")  # It names the standby's own port.
+        self.applier(source, relay.port).says("all is here")
+        self.assertTrue(relay.has_arrived)
+        catch_up(source, target)
+        self.assertEqual(ask(target, "LRANGE", "list", 0, -1), ask(source, "LRANGE", "list", 0, -1))
 
 
 class Restore(Case):

@@ -36,13 +36,21 @@ void cli_apply_deinit(struct cli_apply *apply)
 
 /* ── the record ──────────────────────────────────────────────────────────────────────────────── */
 
+static const struct cli_reply *status_ask(struct cli_apply *apply)
+{
+    const struct cli_reply *reply = cli_peer_ask(&apply->target, "STANDBY STATUS");
+    if (reply != NULL && reply->nodes[0].kind != CLI_ERROR) {
+        uint64_t groups = cli_field_number(reply, "groups");
+        apply->groups_max = groups > apply->groups_max ? groups : apply->groups_max;
+    }
+    return reply;
+}
+
 static bool record_take(struct cli_apply *apply, const struct cli_reply *reply)
 {
     if (!cli_peer_check(&apply->target, reply)) {
         return false;
     }
-    uint64_t groups = cli_field_number(reply, "groups");
-    apply->groups_max = groups > apply->groups_max ? groups : apply->groups_max;
     apply->record = (struct standby_record){
         .state = standby_state_find(cli_field(reply, 0, "state")),
         .is_move = cli_field_number(reply, "move") != 0,
@@ -58,7 +66,7 @@ static bool record_take(struct cli_apply *apply, const struct cli_reply *reply)
 
 bool cli_apply_status(struct cli_apply *apply)
 {
-    const struct cli_reply *reply = cli_peer_ask(&apply->target, "STANDBY STATUS");
+    const struct cli_reply *reply = status_ask(apply);
     if (reply != NULL && reply->nodes[0].kind == CLI_ERROR &&
         slice_begins(cli_text(reply, 0), "ERR unknown command")) {
         return cli_fail(apply->target.error, "the target is not minidb 0.4 or later");
@@ -75,7 +83,8 @@ bool cli_apply_claim(struct cli_apply *apply, bool is_move)
     apply->predecessor = apply->record.applier;
     return record_take(apply, cli_peer_ask(&apply->target, "STANDBY %s %" PRIu64 "%s",
                                            apply->record.state == STANDBY_NONE ? "BEGIN" : "CLAIM",
-                                           id >> 1 | 1, is_move ? " MOVE" : ""));
+                                           id >> 1 | 1, is_move ? " MOVE" : "")) &&
+           status_ask(apply) != NULL; /* Only that reply tells of the groups. */
 }
 
 static bool says_promoted(const struct cli_reply *reply)
@@ -93,7 +102,7 @@ static bool promoted_fail(struct cli_apply *apply)
 
 bool cli_apply_check(struct cli_apply *apply)
 {
-    const struct cli_reply *reply = cli_peer_ask(&apply->target, "STANDBY STATUS");
+    const struct cli_reply *reply = status_ask(apply);
     return cli_peer_check(&apply->target, reply) &&
            (standby_state_find(cli_field(reply, 0, "state")) != STANDBY_NONE ||
             promoted_fail(apply));
@@ -137,6 +146,13 @@ static void batch_drop(struct cli_apply *apply)
     apply->calls_words = apply->pairs_words = apply->database = 0;
 }
 
+/* Reads the record again.  Returns whether the standby is past its base, and has this applier. */
+static bool still_follows(struct cli_apply *apply, uint64_t applier)
+{
+    return cli_apply_status(apply) && apply->record.applier == applier &&
+           apply->record.state > STANDBY_LOADING;
+}
+
 bool cli_apply_retry_singly(struct cli_apply *apply)
 {
     struct buffer *error = apply->target.error;
@@ -147,18 +163,34 @@ bool cli_apply_retry_singly(struct cli_apply *apply)
     }
     struct buffer why = *error;
     *error = (struct buffer){ 0 };
-    bool may_retry = cli_apply_status(apply) && apply->record.applier == failed.applier &&
-                     apply->record.state > STANDBY_LOADING;
+    batch_drop(apply);
+    bool may_retry = still_follows(apply, failed.applier);
     /* The refusal for memory can hide that earlier batches are lost, which needs a rewind. */
     apply->has_gap = may_retry && apply->record.sequence + 1 < failed.sequence;
-    may_retry = may_retry && !apply->has_gap;
+    /* A copy of the refused batch may still be on its way.  An empty batch uses up its sequence
+     * number, and the record then shows which of the two the standby has taken. */
+    may_retry = may_retry && !apply->has_gap && cli_apply_send(apply) && cli_apply_wait(apply) &&
+                still_follows(apply, failed.applier);
     if (!may_retry) {
         (void)cli_fail_text(error, buffer_slice(&why));
     }
     buffer_free(&why);
-    batch_drop(apply);
     apply->single_until = failed.position.stamp;
     return may_retry;
+}
+
+/* This position names the same source, but lies in none of its streams.  So the source refuses it
+ * to an applier of any release. */
+static struct position position_voided(struct position position)
+{
+    return (struct position){ .history = (uint64_t)position_source(position) << 32 };
+}
+
+bool cli_apply_has_lost_position(const struct cli_apply *apply)
+{
+    struct position position = apply->record.position;
+    return apply->record.state > STANDBY_LOADING && position.stamp == 0 &&
+           position.history == position_voided(position).history;
 }
 
 /* Every claim has a new id, so only the loss of this applier's claim brings its predecessor back.
@@ -200,13 +232,12 @@ bool cli_apply_rewind(struct cli_apply *apply)
     if (!cli_apply_claim(apply, failed.is_move)) {
         return false;
     }
-    if (apply->groups_max == 1) {
+    if (apply->groups_max == 1 || apply->record.state == STANDBY_LOADING) {
         return true;
     }
-    /* Each group may have lost other batches, so no position fits all keys.  The record says so at
-     * once, for clients and for any later applier. */
-    apply->record.state = STANDBY_LOADING;
-    apply->record.offset = 0;
+    /* Each group may have lost other batches, so no position fits all keys.  The record tells that
+     * to any later applier.  The keys stay readable, because they may be the last copy. */
+    apply->record.position = position_voided(apply->record.position);
     return cli_apply_send(apply) && cli_apply_wait(apply);
 }
 

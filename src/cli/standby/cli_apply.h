@@ -7,7 +7,8 @@
  * next is gathered.
  *
  * A standby that does not sync every write can lose acknowledged batches with its power.  Its
- * record goes back with them, so it still says where to go on.
+ * record goes back with them, so it still says where to go on.  That holds only for one group: a
+ * standby with several loses its position, and keeps its keys until the user allows a new base.
  *
  * A function that returns false has said why in the error buffer, and the applier is then useless,
  * unless cli_apply_retry_singly or cli_apply_rewind succeeds.
@@ -35,7 +36,7 @@ struct cli_apply {
     bool has_gap;
     /* The standby had this applier before the last claim. */
     uint64_t predecessor;
-    /* The standby has told of at most so many groups.  Before 0.8 it tells nothing. */
+    /* This is the most groups that the standby has reported.  Releases before 0.8 report none. */
     uint64_t groups_max;
     uint64_t single_until;   /* up to this stamp each commit is a batch */
     uint64_t raised_to;      /* the standby needs to hear of no lower version of the source */
@@ -60,8 +61,10 @@ MUST_USE bool cli_apply_raise(struct cli_apply *apply, uint64_t version);
 MUST_USE bool cli_apply_retry_singly(struct cli_apply *apply);
 /* After a failure.  True: the standby had lost batches or the claim, and is claimed again.  The
  * error is cleared.  The commits after apply->record have to come again, or a base if the record
- * says loading. */
+ * says loading or has lost its position. */
 MUST_USE bool cli_apply_rewind(struct cli_apply *apply);
+/* Whether this or an earlier applier has found that no position fits all of the standby's keys. */
+bool cli_apply_has_lost_position(const struct cli_apply *apply);
 
 /* Adds a command of a base.  The batch may end after any of these. */
 MUST_USE bool cli_apply_command(struct cli_apply *apply, uint32_t database,

@@ -38,8 +38,14 @@ struct follower {
 
 /* ── the source's stream ─────────────────────────────────────────────────────────────────────── */
 
-static bool too_old_fail(struct import *import)
+static bool too_old_fail(struct follower *follower)
 {
+    struct import *import = follower->import;
+    if (cli_apply_has_lost_position(&follower->apply)) {
+        return cli_fail(&import->error,
+                        "the standby has no position, because its groups may have lost different "
+                        "changes; the standby keeps its keys, and --replace copies all anew");
+    }
     return cli_fail(&import->error,
                     "%s: the standby's position is too old (TOOOLD); the standby keeps its keys, "
                     "and --replace copies all anew",
@@ -56,7 +62,7 @@ static const struct minidb_commit *commit_next(struct follower *follower, struct
     follower->is_too_old = event == MINIDB_FEED_TOO_OLD;
     if (follower->is_too_old) {
         printf("the source refuses the position: %s\n", minidb_feed_error(feed));
-        (void)too_old_fail(import);
+        (void)too_old_fail(follower);
     } else if (event == MINIDB_FEED_FAILED) {
         (void)cli_fail(&import->error, "%s", minidb_feed_error(feed));
     }
@@ -70,6 +76,10 @@ static bool feed_start(struct follower *follower, const struct position *from,
 {
     struct buffer *error = &follower->import->error;
     char text[MINIDB_POSITION_SIZE] = "";
+    if (from != NULL && cli_apply_has_lost_position(&follower->apply)) {
+        follower->is_too_old = true;
+        return too_old_fail(follower);
+    }
     if (cli_peer_ask(&follower->source, "PING") == NULL) { /* finds a node that is up */
         return false;
     }
@@ -256,7 +266,7 @@ static bool may_begin_anew(struct follower *follower)
     import->error.size = 0;
     return source_is_admitted(follower, &now) &&
            (position_source(now) != position_source(follower->apply.record.position) ||
-            import->options->existing == CLI_EXISTING_REPLACE || too_old_fail(import));
+            import->options->existing == CLI_EXISTING_REPLACE || too_old_fail(follower));
 }
 
 /* An applier that cannot follow its source does not fence out one that can. */
@@ -323,7 +333,10 @@ static bool may_go_back(struct follower *follower)
     follower->is_too_old = false;
     cli_mirror_forget_target(&follower->mirror);
     printf("%s: the standby has lost its latest changes\n",
-           follower->apply.record.state == STANDBY_LOADING ? "begins anew" : "goes back");
+           follower->apply.record.state == STANDBY_LOADING ? "begins anew"
+           : cli_apply_has_lost_position(&follower->apply) ? "cannot go back"
+                                                           : "goes back");
+    (void)fflush(stdout);
     return true;
 }
 

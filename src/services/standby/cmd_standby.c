@@ -77,7 +77,7 @@ void standby_begin_command(struct command_ctx *ctx)
         record_put(ctx, &record, /* stride= */ 1);
     }
     if (record.applier == first.applier) {
-        standby_reply(ctx->reply, &record, ctx->keyspace, ctx->now_ms);
+        standby_reply(ctx->reply, &record, /* keyspace= */ NULL, ctx->now_ms);
     } else {
         reply_error(ctx->reply, "ERR this cluster is a standby already");
     }
@@ -94,7 +94,7 @@ void standby_claim_command(struct command_ctx *ctx)
         record.applier = applier;
         record.is_move = record.is_move && is_move;
         record_put(ctx, &record, ctx->keyspace->count);
-        standby_reply(ctx->reply, &record, ctx->keyspace, ctx->now_ms);
+        standby_reply(ctx->reply, &record, /* keyspace= */ NULL, ctx->now_ms);
     }
 }
 

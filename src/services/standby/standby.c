@@ -123,7 +123,7 @@ void standby_reply(struct reply *reply, const struct standby_record *record,
                    const struct keyspace *keyspace, uint64_t now_ms)
 {
     char text[POSITION_TEXT_BYTES];
-    reply_map(reply, record->state == STANDBY_NONE ? 1 : 9);
+    reply_map(reply, record->state == STANDBY_NONE ? 1 : 8 + (keyspace != NULL));
     reply_field_text(reply, "state", standby_state_name(record->state));
     if (record->state == STANDBY_NONE) {
         return;
@@ -136,7 +136,9 @@ void standby_reply(struct reply *reply, const struct standby_record *record,
     reply_field_integer(reply, "applier", record->applier);
     reply_field_integer(reply, "sequence", record->sequence);
     reply_field_integer(reply, "move", record->is_move);
-    reply_field_integer(reply, "groups", keyspace->count / keyspace_group_width(keyspace));
+    if (keyspace != NULL) {
+        reply_field_integer(reply, "groups", keyspace->count / keyspace_group_width(keyspace));
+    }
 }
 
 /* ── who may read and write ──────────────────────────────────────────────────────────────────── */

@@ -64,7 +64,8 @@ const char *standby_state_name(enum standby_state state);
 /* STANDBY_NONE if there is no such name. */
 enum standby_state standby_state_find(struct slice name);
 uint64_t standby_lag_ms(const struct standby_record *record, uint64_t now_ms);
-/* The map that STANDBY STATUS answers. */
+/* The map that STANDBY STATUS answers.  Without a keyspace it lacks `groups`.  A write passes none,
+ * because replicas keep its reply, which has to be the same in those that run 0.7.0. */
 void standby_reply(struct reply *reply, const struct standby_record *record,
                    const struct keyspace *keyspace, uint64_t now_ms);
 
