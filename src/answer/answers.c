@@ -70,9 +70,8 @@ static void passed_close(struct answers *answers, const struct asker *asker,
         .resp.size = answers->passed.size - start,
         .gaps = answers->capture.gaps,
         .is_bulky = command != NULL && (command->flags & COMMAND_KEYSPACE) != 0,
-        .is_result = answers->is_result,
+        .is_result = answers->capture.is_result,
     };
-    answers->is_result = false;
     memcpy(answers->passed.data + answers->passed_open, &head, sizeof(head));
 }
 
@@ -99,11 +98,15 @@ static ALWAYS_INLINE void answer_close(struct answers *answers, const struct ask
 {
     struct reply *reply = answers->reply;
     answers->reply = NULL;
+    reply->is_result = answers->is_result;
+    answers->is_result = false;
     trace_answered(answers->tracer, asker);
     if (LIKELY(asker->kind == ASKER_CLIENT)) {
         if (UNLIKELY(reply->is_error)) {
             meter_error(answers->meter, command, reply);
-            asker_note_error(asker, command, reply_error_text(reply));
+            if (!reply->is_result) {
+                asker_note_error(asker, command, reply_error_text(reply));
+            }
         }
         conn_deferred_end(asker->client.conn, asker->client.ticket);
         return;
@@ -141,6 +144,7 @@ void answer_end(struct answers *answers, const struct asker *asker, const struct
     ASSERT(answers->reply != NULL);
     if (UNLIKELY(asker->kind == ASKER_PART)) {
         answers->reply = NULL;
+        answers->is_result = false;
         reply_end(&answers->capture);
         if (gather_take(asker, buffer_slice(&answers->captured))) {
             whole_answer(answers, asker->gather);

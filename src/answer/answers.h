@@ -89,7 +89,7 @@ struct answers {
     size_t passed_open;     /* where the one that is open begins */
     struct buffer captured; /* an answer in RESP3 that is not for a client of ours */
     bool may_lend;          /* answers of ASKER_REMOTE may have gaps */
-    bool is_result;         /* The next answer of ASKER_REMOTE is marked as a result. */
+    bool is_result;         /* See answer_mark_result. */
     uint64_t seed;          /* This random number goes into every asker_seed. */
     struct reply capture;
     struct reply *reply; /* the one that is open; NULL: none */
@@ -119,12 +119,12 @@ void answer_replay(struct answers *answers, const struct asker *asker,
 void answer_replay_gaps(struct answers *answers, const struct asker *asker,
                         const struct command *command, struct slice resp, uint64_t version,
                         struct gap *gaps);
-/* The asker's answer, which ends next, is a *result*: the reply of a read that has run, or what the
- * sessions keep of a write.  A node takes an error without this mark for a refusal if it begins
- * like one, and a script may return any error. */
-static inline void answer_mark_result(struct answers *answers, const struct asker *asker)
+/* The answer that ends next is a *result*: the reply of a request that has run, and that cannot run
+ * again with another outcome.  An error without this mark counts as a refusal or a timeout if it
+ * reads like one, and a script may return any error. */
+static inline void answer_mark_result(struct answers *answers)
 {
-    answers->is_result = asker->kind == ASKER_REMOTE;
+    answers->is_result = true;
 }
 /* Tells a node that asks that its write was carried out before (db/changed_keys.h has the list). */
 void answer_announce_repeated(struct answers *answers, const struct asker *asker,

@@ -55,7 +55,7 @@ static inline bool command_keeps_seed(const struct command *command)
     return (command->flags & (COMMAND_SCRIPT | COMMAND_TRANSACTION)) != 0;
 }
 
-/* Returns the seed of a transaction's call.  The calls count from 1, without conditions. */
+/* Returns the seed of a transaction's call.  The calls count from 1, and WATCH is left out. */
 static inline uint64_t call_seed(uint64_t exec_seed, uint32_t number)
 {
     return exec_seed + number * UINT64_C(0x9E3779B97F4A7C15);

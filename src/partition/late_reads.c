@@ -4,6 +4,7 @@
 #include "partition/late_reads.h"
 
 #include "base/mutant.h"
+#include "command/calls.h"
 #include "command/fetch.h"
 #include "io/io.h"
 #include "partition/locks.h"
@@ -54,7 +55,9 @@ static bool answer(struct shard *shard, const struct replica *replica, const str
     uint64_t start_ns = is_timed ? io_clock_ns(shard->io) : 0;
     struct read_moment moment = { late_read_time_ms(shard, replica, late),
                                   late->seed != 0 ? late->seed : prng_next(&shard->prng) };
-    answer_mark_result(&shard->answers, &late->asker);
+    if (UNLIKELY(command_keeps_seed(late->command))) {
+        answer_mark_result(&shard->answers);
+    }
     current_begin(&shard->current, &late->asker, /* origin= */ NULL, late->argc, late->argv);
     shard_run_read_as_of(shard, late->command, late->argc, late->argv, read->place, moment,
                          &shard->delta, reply);

@@ -550,10 +550,11 @@ static void answer(struct shard *shard, struct replica *replica, struct overlay_
         answer_announce_repeated(&shard->answers, &request->asker,
                                  slice_make(request->changed.bytes, request->changed.size));
     }
-    bool is_result = request->is_remembered || !request->is_write;
+    bool is_result =
+        request->is_remembered || (request->origin.node == 0 && !request->is_abandoned);
     if (!is_logged && is_sure && is_settled) {
         if (is_result) {
-            answer_mark_result(&shard->answers, &request->asker);
+            answer_mark_result(&shard->answers);
         }
         answer_replay(&shard->answers, &request->asker, request->sent.command,
                       buffer_slice(&request->answer), 0);

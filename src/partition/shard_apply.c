@@ -373,6 +373,7 @@ static bool apply_once(struct shard *shard, const struct shard_stage *stage,
     if (asker->kind == ASKER_NOBODY) {
         return is_good;
     }
+    answer_mark_result(&shard->answers);
     answer_replay(&shard->answers, asker, command, answer,
                   shard_version_of(shard, entry->group, entry->index, answer));
     return is_good;
@@ -453,7 +454,7 @@ static void answer_pending(struct shard *shard, const struct replica *replica,
     }
     ASSERT(pending->kind != PENDING_WRITE);
     if (pending->is_result) {
-        answer_mark_result(&shard->answers, &pending->asker);
+        answer_mark_result(&shard->answers);
     }
     answer_replay(&shard->answers, &pending->asker, pending->command, buffer_slice(pending->answer),
                   0);

@@ -31,7 +31,7 @@ bool shard_answer_again(struct shard *shard, const struct entry *entry, const st
         }
         answer_announce_repeated(&shard->answers, asker, changed_keys_take(&answer));
         uint64_t index = sessions_command_index(&shard->sessions[entry->group], entry);
-        answer_mark_result(&shard->answers, asker);
+        answer_mark_result(&shard->answers);
         answer_replay(&shard->answers, asker, command, answer,
                       shard_version_of(shard, entry->group, index, answer));
         return true;

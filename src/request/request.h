@@ -75,7 +75,7 @@ struct request {
     bool frees_locks; /* a step that earlier requests may be waiting for, so it may pass them */
     uint16_t source;  /* tells most connections of a node apart; 0: it may be any of them */
     uint32_t home;    /* the partition that remembers a write; if it is none, any may */
-    uint64_t seed;    /* Its client's node has given it this (request_seed); 0: none. */
+    uint64_t seed;    /* Its client's node has chosen this seed (request_seed); 0: none. */
     uint64_t term;    /* the receiver runs it only while it leads in this term */
 };
 

@@ -28,7 +28,7 @@
  * independent (request/common/independent.h).  With the next bit, a read asks for an answer of the
  * kind FORWARD_ANSWER_REPEATED that has the keys which it has used without declaring them.
  *
- * From cluster version 0.8 on, the bit after that says that a u64 follows `source`: the seed of a
+ * From cluster version 0.8 on, bit 49 of `source` says that a u64 follows it: the seed of a
  * script or transaction.  And FORWARD_ANSWER_RESULT beside the kind marks an error as the request's
  * own result.
  *

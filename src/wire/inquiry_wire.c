@@ -34,7 +34,7 @@ void inquiry_wire_write_append(struct buffer *to, const struct inquired_write *w
 void inquiry_wire_finding_append(struct buffer *to, struct finding finding)
 {
     fixed_append(to, finding.id, 8);
-    fixed_append(to, finding.has_run, 1);
+    fixed_append(to, finding.may_have_run, 1);
 }
 
 bool inquiry_wire_head_read(struct slice *left, struct inquiry_head *out)
@@ -65,7 +65,7 @@ bool inquiry_wire_finding_read(struct slice *left, struct finding *out)
 {
     struct wire wire = wire_of(*left);
     out->id = wire_fixed(&wire, 8);
-    out->has_run = wire_fixed(&wire, 1) != 0;
+    out->may_have_run = wire_fixed(&wire, 1) != 0;
     *left = wire.left;
     return !wire.has_failed;
 }

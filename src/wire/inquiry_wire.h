@@ -3,7 +3,7 @@
  *
  *   PEER_FRAME_INQUIRY   u64 id, u32 group, u64 term, u64 after, u8 withdraws, then for each write:
  *                        u64 id, u32 partition, u64 node, u64 boot, u64 seq
- *   the findings         for each of these writes: u64 id, u8 has_run
+ *   the findings         for each of these writes: u64 id, u8 may_have_run
  *
  * The findings travel as an answer of the kind FORWARD_ANSWER_FINDINGS (forward_wire.h), so they
  * keep their order with the answers to requests.  An answer without findings means "ask again",
@@ -36,7 +36,7 @@ struct inquired_write {
 
 struct finding {
     uint64_t id;
-    bool has_run;
+    bool may_have_run;
 };
 
 void inquiry_wire_head_append(struct buffer *to, const struct inquiry_head *head);

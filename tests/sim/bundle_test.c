@@ -283,6 +283,31 @@ TEST(a_delegated_pipeline_is_carried_out_once_whatever_happens_to_the_delegate)
     }
 }
 
+/* The independent write commits while the delegate waits for a leader, and then the link breaks. */
+TEST(a_bundle_that_an_independent_write_has_passed_is_carried_out_once)
+{
+    struct scene scene = scene_of(9, 0);
+    struct peers *peers = scene.coordinator->minidb->cluster.peers;
+    uint64_t delegate = scene.witness->minidb->shard.consensus->options.node;
+    char key[16], requests[64];
+    CHECK(begins(ASK(scene.witness, "CONFIG", "SET", "CLUSTER", "independent", "c:*"), "+OK"));
+    wait_ms(&scene.nodes, 1200);
+    for (uint32_t i = 0; i == 0 || replica_of(scene.witness, key) != first_group(scene.witness);) {
+        (void)snprintf(key, sizeof(key), "c:%u", i++);
+    }
+    (void)replies_to(&scene, "INCR %h\r\nINCR %p\r\n");
+    sim_net_clog(scene.nodes.world, scene.part->node, scene.witness->node, 150 * (uint64_t)MS);
+    (void)request(&scene, scene.coordinator, "EXEC 2 INCR %h 2 INCR %p", 5);
+    CHECK_EQ(txns_of(scene.coordinator)->bundles.delegated, 1);
+    (void)snprintf(requests, sizeof(requests), "SET %s 1", key);
+    (void)request(&scene, scene.coordinator, requests, 20);
+    peers_close(peers, peers_linked(peers, delegate, PEER_CLIENT));
+    io_wake(scene.coordinator->io);
+    CHECK(begins(heard(scene.coordinator, 2000), "*2\r\n:2\r\n:2\r\n+OK\r\n"));
+    check_both(&scene, 2);
+    several_free(&scene.nodes);
+}
+
 TEST(no_bundle_goes_to_a_delegate_that_gossip_suspects)
 {
     struct scene scene = scene_of(9, 0);

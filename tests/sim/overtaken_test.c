@@ -45,6 +45,23 @@ static void break_link(const struct several *nodes, const struct machine *asked)
     sim_net_heal(nodes->world);
 }
 
+/* The node hears from the leader again, but the answers to its oldest requests do not find them. */
+static void lose_answers(const struct several *nodes, const struct machine *asked, uint32_t count)
+{
+    struct list *oldest = asked->minidb->cluster.forward->ages.next;
+    struct list *at = oldest;
+    for (uint32_t i = 0; i < count; i++, at = at->next) {
+        OWNER_OF(at, struct kept, in_age)->first_id = UINT64_MAX;
+    }
+    sim_net_heal(nodes->world);
+    wait_ms(nodes, 300);
+    at = oldest;
+    for (uint32_t i = 0; i < count; i++, at = at->next) {
+        struct kept *kept = OWNER_OF(at, struct kept, in_age);
+        kept->first_id = kept->id;
+    }
+}
+
 static void crash_leader(const struct several *nodes)
 {
     sim_node_crash(nodes->leader->node, /* power_loss= */ false);
@@ -130,13 +147,7 @@ TEST(a_later_write_counts_although_it_is_answered_already)
     struct machine *asked = nodes.outsider;
     set_full(&nodes, nodes.leader, true);
     send_unheard(&nodes, asked, "SET k new\r\nDEL k\r\n");
-    struct kept *refused = OWNER_OF(asked->minidb->cluster.forward->ages.next, struct kept, in_age);
-    refused->first_id = UINT64_MAX; /* No answer finds it now. */
-    sim_net_heal(nodes.world);
-    for (uint32_t ms = 0; ms < 1000 && asked->minidb->cluster.forward->kept_count == 2; ms++) {
-        wait_ms(&nodes, 1);
-    }
-    refused->first_id = refused->id;
+    lose_answers(&nodes, asked, 1);
     CHECK_EQ(asked->minidb->cluster.forward->kept_count, 1);
     crash_leader(&nodes);
     CHECK(begins(after(answers(asked, 1500), overtaken), ":1\r\n"));
@@ -231,31 +242,52 @@ TEST(a_later_write_that_still_waits_at_the_leader_is_withdrawn)
     several_free(&scene.nodes);
 }
 
-/* The two keys lie in different groups afterwards. */
+/* A call of a function is built anew at a split, with its code. */
 TEST(a_refused_write_stays_undone_through_a_split)
 {
+    static const char library[] =
+        "#!lua name=l\nredis.register_function('set', function(k) redis.call('SET', k[1], 1) end)\n"
+        "redis.register_function{ function_name='del', flags={'allow-oom'}, "
+        "callback=function(k) return redis.call('DEL', k[1]) end }";
+    static const char *const forms[][2] = { { "SET %s 1", "DEL k" },
+                                            { "FCALL set 1 %s", "DEL k" },
+                                            { "SET %s 1", "FCALL del 1 k" } };
     uint32_t apart = 0;
-    for (uint32_t i = 0; i < 4; i++) {
+    for (uint32_t i = 0; i < 4 * ARRAY_COUNT(forms); i++) {
         struct several nodes = four(10 + i, "1");
-        struct machine *asked = nodes.outsider;
-        char requests[40];
-        (void)snprintf(requests, sizeof(requests), "SET key%u new\r\nDEL k\r\n", i);
+        struct machine *asked = i % 4 == 0 ? nodes.outsider : nodes.second;
+        const char *const *form = forms[i % ARRAY_COUNT(forms)];
+        const char *name = strstr(form[0], "%s");
+        char key[16], requests[64];
+        (void)snprintf(key, sizeof(key), "key%u", i);
+        (void)snprintf(requests, sizeof(requests), "%.*s%s%s\r\n%s\r\n", (int)(name - form[0]),
+                       form[0], key, name + 2, form[1]);
+        CHECK(begins(ASK(asked, "FUNCTION", "LOAD", library), "$1"));
         refuse_unheard(&nodes, asked, requests);
-        block(&nodes, nodes.leader, asked, true);
+        lose_answers(&nodes, asked, 2);
         CHECK(begins(ASK(nodes.first, "CONFIG", "SET", "CLUSTER", "groups", "4"), "+OK"));
-        for (uint32_t ms = 0; ms < 1500 && nodes.first->minidb->shard.consensus->count == 2; ms++) {
-            wait_ms(&nodes, 1);
-        }
-        wait_ms(&nodes, 100);
-        CHECK_EQ(forward_stats(asked->minidb->cluster.forward).repeated, 0);
-        break_link(&nodes, asked);
-        CHECK(begins(after(answers(asked, 4000), overtaken), ":1\r\n"));
-        (void)snprintf(requests, sizeof(requests), "key%u", i);
-        CHECK(begins(ASK(asked, "EXISTS", requests), ":0"));
-        apart += replica_of(asked, requests) != replica_of(asked, "k");
+        const char *replies = answers(asked, 3500);
+        CHECK(begins(after(replies, replies[1] == 'O' ? "-OOM" : overtaken), ":1\r\n"));
+        CHECK(begins(ASK(asked, "EXISTS", key), ":0"));
+        apart += replica_of(asked, key) != replica_of(asked, "k");
         several_free(&nodes);
     }
     CHECK(apart > 0);
+}
+
+/* The deletion times out, but the pop is asked for much longer. */
+TEST(a_refused_pop_does_not_run_after_a_write_that_has_timed_out)
+{
+    struct several nodes = four(8, "1");
+    struct machine *asked = nodes.outsider;
+    CHECK(begins(ASK(asked, "RPUSH", "{k}q", "job"), ":1"));
+    refuse_unheard(&nodes, asked, "EXEC 2 LPOP {k}q 2 INCR {k}taken\r\nDEL k\r\n");
+    cut_off(&nodes, asked);
+    wait_ms(&nodes, 6000);
+    sim_net_heal(nodes.world);
+    CHECK(begins(after(answers(asked, 5000), overtaken), "-UNKNOWN"));
+    CHECK(begins(ASK(asked, "LLEN", "{k}q"), ":1"));
+    several_free(&nodes);
 }
 
 /* ── a script's own errors ───────────────────────────────────────────────────────────────────── */
@@ -293,6 +325,35 @@ TEST(such_an_error_costs_an_earlier_read_nothing)
     send_unheard(&nodes, nodes.outsider, requests);
     crash_leader(&nodes);
     CHECK(begins(answers(nodes.outsider, 1500), "$3\r\nold\r\n-BUSY mine"));
+    several_free(&nodes);
+}
+
+TEST(a_read_only_script_keeps_such_an_error_although_a_write_follows)
+{
+    static const char script[] = "return {err='BUSY ' .. redis.call('GET', KEYS[1])}";
+    struct several nodes = four(32, "1");
+    char requests[100];
+    CHECK(begins(ASK(nodes.outsider, "EVAL_RO", script, "1", "k"), "-BUSY old"));
+    (void)snprintf(requests, sizeof(requests), "EVAL_RO \"%s\" 1 k\r\nDEL k\r\n", script);
+    send_unheard(&nodes, nodes.outsider, requests);
+    crash_leader(&nodes);
+    CHECK(begins(answers(nodes.outsider, 1500), "-BUSY old\r\n:1\r\n"));
+    several_free(&nodes);
+}
+
+/* After a real timeout the node hangs up, so that the library tries another node. */
+TEST(a_script_that_speaks_of_a_timeout_keeps_its_connection)
+{
+    static const char error[] = "NOQUORUM the script has not ended in time; it says so itself";
+    struct several nodes =
+        several_with(33, 3, (const char *const[]){ "close-on-timeout", "yes", NULL });
+    for (uint32_t i = 0; i < 4; i++) {
+        struct machine *asked = i % 2 == 0 ? nodes.leader : nodes.first;
+        CHECK(begins(ASK(asked, "SET", "k", "1"), "+OK"));
+        const char *reply =
+            ASK(asked, i < 2 ? "EVAL" : "EVAL_RO", "return {err=ARGV[1]}", "1", "k", error);
+        CHECK(reply[0] == '-' && begins(reply + 1, error));
+    }
     several_free(&nodes);
 }
 

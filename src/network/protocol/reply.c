@@ -24,6 +24,7 @@ void reply_begin(struct reply *reply, enum protocol protocol, struct buffer *out
     reply->protocol = protocol;
     reply->out = out;
     reply->is_error = false;
+    reply->is_result = false;
     reply->is_sink = false;
     reply->is_kept = false;
     reply->sum = 0;

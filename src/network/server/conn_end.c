@@ -236,7 +236,7 @@ static bool has_later_requests(const struct conn *conn)
 
 void conn_hang_up_at_timeout(struct conn *conn, const struct reply *reply)
 {
-    if (reply->out == &conn->output &&
+    if (reply->out == &conn->output && !reply->is_result &&
         is_timeout(slice_make(reply->out->data + reply->start, reply->out->size - reply->start)) &&
         prefers_close(&conn->info) && !has_later_requests(conn) && hang_up(conn, reply->start)) {
         log_event(conn->server->options.log, LOG_WARN, "closed_on_timeout", LOG_SELDOM,

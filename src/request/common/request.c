@@ -228,9 +228,12 @@ void read_now(struct dispatch *dispatch, struct request *request)
         struct read_moment moment = { shard->now_ms, request_seed(shard, request) };
         shard_run_read_as_of(shard, command, request->argc, request->argv, request->place, moment,
                              &shard->delta, reply);
-        answer_mark_result(&shard->answers, &request->asker);
     } else {
         shard_run_read(shard, command, request->argc, request->argv, request->place, reply);
+    }
+    if (UNLIKELY(reply->is_error) && command_keeps_seed(command)) {
+        reply->is_result = true;
+        shard->answers.is_result = request->has_asker;
     }
     request_reply_end(dispatch, request, reply);
     request->has_run = !is_metered;

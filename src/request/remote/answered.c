@@ -61,9 +61,8 @@ static bool kept_answered(struct forward *forward, struct kept *kept, struct sli
         LIKELY(gaps == 0)
             ? NULL
             : loans_borrow(&forward->loans, forward->answering_link, answer->id, gaps);
-    if (UNLIKELY(kept->group->requests.next != &kept->in_group) && kept->request.is_write &&
-        kept->request.follows_writes && resp.data[0] != '-' && !asker_has_its_turn(&asker)) {
-        inquiry_note_answered(kept);
+    if (UNLIKELY(kept->group->requests.next != &kept->in_group) && kept->request.is_write) {
+        kept_leave_chain(kept, /* may_have_run= */ resp.data[0] != '-' || answer->is_result);
     }
     if (UNLIKELY(kept->may_expose)) {
         held_note_answer(forward, kept, resp, answer);
@@ -72,8 +71,8 @@ static bool kept_answered(struct forward *forward, struct kept *kept, struct sli
         held_keep(forward, kept, resp, version, borrowed);
     } else {
         forward_settle(forward, kept);
-        if (UNLIKELY(answer->is_result)) { /* It may be another node's request that waited here. */
-            answer_mark_result(forward->answers, &asker);
+        if (UNLIKELY(answer->is_result)) {
+            answer_mark_result(forward->answers);
         }
         answer_replay_gaps(forward->answers, &asker, command, resp, version, borrowed);
     }
@@ -144,8 +143,7 @@ static bool answer_take_whole(struct forward *forward, struct kept *kept,
 {
     bool is_result = answer->is_result && !MUTANT(MUT_RESULT_JUDGED_BY_TEXT);
     bool is_away = !is_result && forward_is_turned_away(answer->resp);
-    bool is_settled =
-        kept->request.is_write && !is_away && (is_result || !error_begins(answer->resp, "UNKNOWN"));
+    bool is_settled = kept->request.is_write && !is_away && !error_begins(answer->resp, "UNKNOWN");
     if (answer->id != kept->id && (!is_settled || awaits_changed_keys(forward, kept))) {
         if (is_away) {
             kept_refused(forward, answer->id);

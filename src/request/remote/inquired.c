@@ -20,7 +20,8 @@ struct withdrawal {
     uint64_t node;
 };
 
-/* A link that has ended no longer tells whose it was.  But nobody waits for its answers. */
+/* A link that has ended no longer tells whose it was.  Its requests are withdrawn whoever has sent
+ * them, since their answers would reach nobody. */
 static bool is_of_node(const struct withdrawal *withdrawal, const struct asker *asker)
 {
     if (asker->kind != ASKER_REMOTE) {

@@ -13,12 +13,13 @@
  *   has not     none has run                    it is sent again, and runs in its place
  *   has not     one has run                     it is overtaken, and answered as not done
  *
- * The leader first refuses what still waits there of this node, and links deliver nothing of their
- * predecessors.  So the findings stay true until a write is sent again.  Nothing is logged for
- * them, and requests without a failure never come here.
+ * The leader first withdraws this node's requests that still wait there, and a link delivers
+ * nothing of its predecessor.  So the findings stay true until a write is sent again.  Nothing is
+ * logged for them, and requests without a failure never come here.
  *
  * Two writes have an order only if they were sent to the same group.  After a split the later one
- * may be parked for another group (regroup.c), whose leader is then asked as well.
+ * may be parked for another group (regroup.c), whose leader is then asked as well.  If that one
+ * does not answer soon, the later write counts as run, so that this group can go on.
  *
  * Order: the chains of writes, asking, the verdict, the loop.
  */
@@ -35,21 +36,16 @@
 #include <stdlib.h>
 
 enum {
-    RETRY_MS = 2, /* An inquiry is repeated so long after it could not be sent or answered. */
-    OTHER_GROUP_MS = 250,  /* The leader of another group is asked again after so long. */
-    WRITES_MAX = 16 << 10, /* One inquiry names at most so many writes. */
+    RETRY_MS = 5, /* An inquiry is repeated so long after it could not be sent or answered. */
+    OTHER_GROUP_MS = 250,   /* The leader of another group is asked again after so long. */
+    OTHER_GROUPS_MS = 1500, /* A group waits at most so long for the leaders of others. */
+    WRITES_MAX = 16 << 10,  /* One inquiry names at most so many writes. */
 };
 
 static const char overtaken[] = "TRYAGAIN the write was not carried out, and a later request of "
                                 "this connection has overtaken it";
 
 /* ── chains ──────────────────────────────────────────────────────────────────────────────────── */
-
-/* A chain is the writes in doubt that one connection has sent to one group, oldest first. */
-static bool is_same_chain(const struct kept *one, const struct kept *other)
-{
-    return one->connection == other->connection && one->sent_to == other->sent_to;
-}
 
 static int by_chain(const void *one, const void *other)
 {
@@ -95,7 +91,7 @@ static struct chains chains_of(struct forward *forward, struct kept_group *group
     }
     for (size_t first = 0, end = 0; first < all; first = end) {
         bool is_in_group = false;
-        for (; end < all && is_same_chain(writes[first], writes[end]); end++) {
+        for (; end < all && kept_share_chain(writes[first], writes[end]); end++) {
             is_in_group |= writes[end]->group == group;
         }
         if (is_in_group && (end - first > 1 || writes[first]->is_passed)) {
@@ -118,26 +114,44 @@ static uint32_t partition_of(struct forward *forward, const struct kept *kept)
     return overlay_home(forward->dispatch->shard, write.command, write.argc, write.argv);
 }
 
-/* Appends the writes of unknown fate that one group would remember.  Returns that group, or NULL if
- * every fate is known. */
-static struct kept_group *open_writes_append(struct forward *forward, const struct chains *chains,
-                                             struct buffer *to)
+/* Returns the group to ask next, or NULL if enough is known.  The group's own writes come first.  A
+ * parked write matters only behind one of them that has not run. */
+static struct kept_group *group_to_ask(struct forward *forward, struct kept_group *group,
+                                       const struct chains *chains)
 {
-    struct kept_group *asked = NULL;
+    struct kept_group *other = NULL;
+    bool follows_gap = false;
+    for (size_t i = 0; i < chains->count; i++) {
+        const struct kept *kept = chains->writes[i];
+        follows_gap &= i > 0 && kept_share_chain(chains->writes[i - 1], kept);
+        if (kept->fate == WRITE_FATE_UNKNOWN && kept->group == group) {
+            return group;
+        }
+        if (kept->fate == WRITE_FATE_UNKNOWN && follows_gap && other == NULL) {
+            other = forward_group(forward, partition_of(forward, kept));
+        }
+        follows_gap |= kept->fate == WRITE_FATE_NOT_RUN && kept->group == group;
+    }
+    if (other != NULL && group->inquiry.others_until_ms == 0) {
+        group->inquiry.others_until_ms =
+            forward->now_ms + OTHER_GROUPS_MS + forward->consensus->timing.slack_ms;
+    }
+    return forward->now_ms < group->inquiry.others_until_ms ? other : NULL;
+}
+
+/* Appends the writes of unknown fate that the group would remember. */
+static void open_writes_append(struct forward *forward, const struct kept_group *asked,
+                               const struct chains *chains, struct buffer *to)
+{
     for (size_t i = 0, count = 0; i < chains->count && count < WRITES_MAX; i++) {
         const struct kept *kept = chains->writes[i];
-        if (kept->fate != WRITE_FATE_UNKNOWN) {
-            continue;
-        }
         struct inquired_write write = { kept->id, partition_of(forward, kept),
                                         kept->request.origin };
-        asked = asked != NULL ? asked : forward_group(forward, write.partition);
-        if (asked == forward_group(forward, write.partition)) {
+        if (kept->fate == WRITE_FATE_UNKNOWN && forward_group(forward, write.partition) == asked) {
             inquiry_wire_write_append(to, &write);
             count++;
         }
     }
-    return asked;
 }
 
 /* Returns false if there is no way to the leader now. */
@@ -158,7 +172,7 @@ static bool inquiry_send(struct forward *forward, const struct kept_group *asked
 }
 
 static void inquire(struct forward *forward, struct kept_group *group, struct kept_group *asked,
-                    struct slice writes)
+                    const struct chains *chains)
 {
     struct inquiry *inquiry = &group->inquiry;
     kept_group_route(forward, asked);
@@ -170,12 +184,12 @@ static void inquire(struct forward *forward, struct kept_group *group, struct ke
                                  .withdraws = asked == group };
     struct buffer body = { 0 };
     inquiry_wire_head_append(&body, &head);
-    buffer_append_slice(&body, writes);
+    open_writes_append(forward, asked, chains, &body);
     if (inquiry_send(forward, asked, buffer_slice(&body))) {
         uint64_t other_ms = forward->now_ms + OTHER_GROUP_MS + forward->consensus->timing.slack_ms;
-        *inquiry = (struct inquiry){ .state = INQUIRY_ASKED,
-                                     .id = head.id,
-                                     .due_ms = head.withdraws ? UINT64_MAX : other_ms };
+        inquiry->state = INQUIRY_ASKED;
+        inquiry->id = head.id;
+        inquiry->due_ms = head.withdraws ? UINT64_MAX : other_ms;
     } else { /* A leader that becomes known restarts its group, which makes the inquiry due. */
         inquiry->due_ms = group->route == NULL ? UINT64_MAX : forward->now_ms + RETRY_MS;
     }
@@ -184,19 +198,7 @@ static void inquire(struct forward *forward, struct kept_group *group, struct ke
 
 /* ── the verdict ─────────────────────────────────────────────────────────────────────────────── */
 
-void inquiry_note_answered(const struct kept *write)
-{
-    const struct list *requests = &write->group->requests;
-    for (struct list *at = write->in_group.previous; at != requests; at = at->previous) {
-        struct kept *earlier = OWNER_OF(at, struct kept, in_group);
-        if (is_same_chain(earlier, write) && kept_is_ordered_doubt(earlier)) {
-            earlier->is_passed = !MUTANT(MUT_ANSWERED_WRITE_PASSES_NONE);
-            return;
-        }
-    }
-}
-
-/* A write with wrong arguments is not logged either, and gets the same error again. */
+/* A leader does not log a write with wrong arguments, so that one gets its own error instead. */
 static void overtaken_answer(struct forward *forward, struct kept *kept)
 {
     struct dispatch *dispatch = forward->dispatch;
@@ -213,18 +215,20 @@ static void overtaken_answer(struct forward *forward, struct kept *kept)
     arena_reset(&dispatch->arena);
 }
 
-/* A shadow is never failed, because its answer is judged with that of its read (forward_held.c). */
-static void overtaken_fail(struct forward *forward, const struct chains *chains)
+/* A parked write is judged when its turn has come.  A shadow is never failed, because its answer is
+ * judged with that of its read (forward_held.c). */
+static void overtaken_fail(struct forward *forward, const struct kept_group *group,
+                           const struct chains *chains)
 {
     bool is_passed = false;
     for (size_t i = chains->count; i-- > 0;) {
         struct kept *kept = chains->writes[i];
-        ASSERT(kept->fate != WRITE_FATE_UNKNOWN);
+        ASSERT(kept->fate != WRITE_FATE_UNKNOWN || kept->group != group);
         is_passed |= kept->is_passed;
-        bool is_overtaken =
-            is_passed && kept->fate == WRITE_FATE_NOT_RUN && !kept->request.is_shadow;
-        is_passed |= kept->fate == WRITE_FATE_MAY_HAVE_RUN && kept->request.follows_writes;
-        is_passed &= i > 0 && is_same_chain(chains->writes[i - 1], kept);
+        bool is_overtaken = is_passed && kept->fate == WRITE_FATE_NOT_RUN && kept->group == group &&
+                            !kept->request.is_shadow;
+        is_passed |= kept->fate != WRITE_FATE_NOT_RUN && kept->request.follows_writes;
+        is_passed &= i > 0 && kept_share_chain(chains->writes[i - 1], kept);
         if (is_overtaken && !MUTANT(MUT_OVERTAKEN_RUNS)) {
             overtaken_answer(forward, kept);
         }
@@ -249,13 +253,13 @@ bool inquiry_findings_take(struct forward *forward, const struct forward_wire_an
         }
         struct kept *kept = kept_find(forward, finding.id);
         if (kept != NULL && kept->id == finding.id) {
-            kept->fate = finding.has_run ? WRITE_FATE_MAY_HAVE_RUN : WRITE_FATE_NOT_RUN;
+            kept->fate = finding.may_have_run ? WRITE_FATE_MAY_HAVE_RUN : WRITE_FATE_NOT_RUN;
         }
     }
     bool is_put_off = answer->resp.size == 0;
-    group->inquiry = (struct inquiry){ .state = INQUIRY_DUE,
-                                       .after = is_put_off ? answer->version : 0,
-                                       .due_ms = forward->now_ms + (is_put_off ? RETRY_MS : 0) };
+    group->inquiry.state = INQUIRY_DUE;
+    group->inquiry.after = is_put_off ? answer->version : 0;
+    group->inquiry.due_ms = forward->now_ms + (is_put_off ? RETRY_MS : 0);
     forward->inquiry_ms = 0;
     return true;
 }
@@ -265,16 +269,14 @@ bool inquiry_findings_take(struct forward *forward, const struct forward_wire_an
 static void group_step(struct forward *forward, struct kept_group *group)
 {
     struct chains chains = chains_of(forward, group);
-    struct buffer writes = { 0 };
-    struct kept_group *asked = open_writes_append(forward, &chains, &writes);
+    struct kept_group *asked = group_to_ask(forward, group, &chains);
     if (asked != NULL) {
-        inquire(forward, group, asked, buffer_slice(&writes));
+        inquire(forward, group, asked, &chains);
     } else {
         group->inquiry = (struct inquiry){ .state = INQUIRY_NONE };
-        overtaken_fail(forward, &chains);
+        overtaken_fail(forward, group, &chains);
         kept_group_route(forward, group);
     }
-    buffer_free(&writes);
     buffer_free(&chains.memory);
 }
 

@@ -40,8 +40,6 @@ void inquiries_step(struct forward *forward);
 /* Takes an answer of the kind FORWARD_ANSWER_FINDINGS.  Returns false if it is malformed. */
 MUST_USE bool inquiry_findings_take(struct forward *forward,
                                     const struct forward_wire_answer *answer);
-/* The write has run, and is about to be settled before earlier requests of its connection. */
-void inquiry_note_answered(const struct kept *write);
 /* Answers an inquiry that `node` has sent over the link.  Returns false if it is malformed. */
 MUST_USE bool inquired_answer(struct forward *forward, uint64_t link, uint64_t node,
                               struct slice body);

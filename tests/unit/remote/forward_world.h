@@ -701,12 +701,6 @@ bool inquiry_findings_take(struct forward *forward, const struct forward_wire_an
     return true;
 }
 
-void inquiry_note_answered(const struct kept *write)
-{
-    (void)write;
-    UNREACHABLE();
-}
-
 bool inquired_answer(struct forward *forward, uint64_t link, uint64_t node, struct slice body)
 {
     (void)forward, (void)link, (void)node, (void)body;

@@ -185,6 +185,17 @@ static bool slots_are_taken(const struct forward *forward)
     return handles_in_use(&forward->slots) == SLOTS_MAX;
 }
 
+/* Gives it a new id.  The caller has seen to it that it has a slot, or can get one. */
+static inline void kept_identify(struct forward *forward, struct kept *kept)
+{
+    if (kept->slot == SLOT_NONE) {
+        kept->slot = handles_take(&forward->slots, kept);
+        ASSERT(kept->slot < SLOTS_MAX);
+    }
+    kept->id = ++forward->sendings << SLOT_BITS | kept->slot;
+    kept->id |= kept->request.asker.kind == ASKER_CLIENT ? REQUEST_TAKES_GAPS : 0;
+}
+
 static uint64_t connection_of(const struct request *request)
 {
     const struct asker *asker = &request->asker;
@@ -215,6 +226,9 @@ static struct kept *kept_new(struct forward *forward, const struct request *requ
         kept->doubts = forward->whole->doubts;
         kept->was_sent = forward->whole->was_sent;
         kept->may_expose = forward->whole->may_expose;
+        kept->sent_to = forward->whole->sent_to;
+        kept->fate = forward->whole->fate;
+        kept->is_passed = forward->whole->is_passed;
         kept->arrival = forward->whole->arrival;
         kept->arrived_ms = forward->whole->arrived_ms;
         kept->since_ms = forward->whole->since_ms;
@@ -301,6 +315,11 @@ struct kept *forward_keep(struct forward *forward, const struct request *request
     }
     if (UNLIKELY(forward->whole != NULL)) {
         list_push(&forward->parts, &kept->in_group);
+        /* An inquiry names a write in doubt by an id. */
+        if (kept->doubts > 0 && !slots_are_taken(forward) && !MUTANT(MUT_PART_LEAVES_CHAIN)) {
+            kept_identify(forward, kept);
+            kept->first_id = kept->id;
+        }
     } else {
         forward_enqueue(forward, kept);
     }
@@ -597,12 +616,7 @@ static void kept_begin(struct forward *forward, struct kept *kept)
     struct kept_group *group = kept->group;
     ASSERT(group->cursor == &kept->in_group);
     ASSERT(kept->doubts < UINT32_MAX);
-    if (kept->slot == SLOT_NONE) {
-        kept->slot = handles_take(&forward->slots, kept);
-        ASSERT(kept->slot < SLOTS_MAX); /* route_next has looked */
-    }
-    kept->id = ++forward->sendings << SLOT_BITS | kept->slot;
-    kept->id |= kept->request.asker.kind == ASKER_CLIENT ? REQUEST_TAKES_GAPS : 0;
+    kept_identify(forward, kept);
     forward->stats.sent++;
     if (kept->first_id == 0) {
         kept->first_id = kept->id;

@@ -84,7 +84,8 @@ void held_note_answer(struct forward *forward, struct kept *write, struct slice 
 {
     bool is_refusal =
         resp.data[0] == '-' && error_is_refusal(slice_make(resp.data + 1, resp.size - 1));
-    if (write->request.is_shadow ? is_refusal : !answer->is_result && forward_leaves_open(resp)) {
+    bool is_open = forward_leaves_open(resp) || (is_refusal && write->request.is_shadow);
+    if (is_open && (!answer->is_result || error_begins(resp, "UNKNOWN"))) {
         return;
     }
     struct request request = forward_kept_request(forward, write);

@@ -51,7 +51,8 @@ struct kept {
     bool is_unplaced;    /* its groups have split, and it is parked as a whole (regroup.c) */
     bool may_expose;     /* a write that came behind an exposed read, or a shadow */
     bool is_judged;      /* an exposed read that is sent again (forward_held.c) */
-    bool is_passed;      /* A later write of its connection has run, and is settled. */
+    bool is_delegated;   /* It is a bundle for the delegate (txn/coordinator/queue/delegate.c). */
+    bool is_passed;      /* A later write of its connection is settled, and may have run. */
     uint8_t fate;        /* This is an enum write_fate. */
     uint16_t sent_to;    /* Its latest sending went to the group with this number. */
     uint64_t connection; /* tells its client's from others, also of another node; 0: it has none */
@@ -85,6 +86,8 @@ struct inquiry {
     uint64_t id, due_ms;
     /* The leader has put the last inquiry off until it has applied this index; 0: it has not. */
     uint64_t after;
+    /* It waits for the leaders of other groups until this time; 0: it has needed none. */
+    uint64_t others_until_ms;
 };
 
 struct kept_group {
@@ -268,11 +271,19 @@ static inline bool forward_is_under_way(const struct kept *kept)
     return kept->order < order;
 }
 
-/* It is a write of one of this node's connections, and may have been taken. */
+/* It is a write of one of this node's connections, and may have been taken.  A bundle for the
+ * delegate is left out: it cannot be withdrawn, and only independent requests run beside it. */
 static inline bool kept_is_ordered_doubt(const struct kept *kept)
 {
     return kept->doubts > 0 && kept->request.is_write && kept->connection != 0 && kept->id != 0 &&
-           kept->request.asker.kind != ASKER_REMOTE && kept->request.scope != GROUP_META;
+           kept->request.asker.kind != ASKER_REMOTE && kept->request.scope != GROUP_META &&
+           !kept->is_delegated;
+}
+
+/* A *chain* is the writes in doubt that one connection has sent to one group. */
+static inline bool kept_share_chain(const struct kept *one, const struct kept *other)
+{
+    return one->connection == other->connection && one->sent_to == other->sent_to;
 }
 
 static inline bool error_begins(struct slice resp, const char *word)
@@ -303,6 +314,9 @@ void forward_flush_end(struct forward *forward, uint64_t now_ms);
 bool forward_is_turned_away(struct slice resp);
 /* The request and those behind it are sent again in a moment, unless they are about to be. */
 void kept_rewind(struct forward *forward, struct kept *kept);
+/* The write is about to be settled, and is not the oldest request of its group.  If it or a later
+ * one may have run, the write before it in its chain `is_passed`. */
+void kept_leave_chain(const struct kept *write, bool may_have_run);
 /* The sending with this id was surely not carried out. */
 void kept_refused(struct forward *forward, uint64_t id);
 

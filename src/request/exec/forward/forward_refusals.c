@@ -5,6 +5,8 @@
  */
 #include "request/exec/forward/forward_internal.h"
 
+#include "base/mutant.h"
+
 /* Puts it to the queue's end, as if it had just come: what was sent behind it is under way. */
 static void kept_requeue(struct forward *forward, struct kept *kept)
 {
@@ -30,6 +32,9 @@ void kept_rewind(struct forward *forward, struct kept *kept)
         }
         group->is_renewed = true;
         kept_group_pause(forward, group);
+        if (kept->long_call != NULL) { /* The requests behind its outline were not refused. */
+            kept_group_inquire(forward, group);
+        }
     }
 }
 
@@ -45,6 +50,22 @@ void kept_refused(struct forward *forward, uint64_t id)
     if (id == kept->id) {
         kept->is_asked = false;
         kept_rewind(forward, kept);
+    }
+}
+
+void kept_leave_chain(const struct kept *write, bool may_have_run)
+{
+    if ((!(may_have_run && write->request.follows_writes) && !write->is_passed) ||
+        asker_has_its_turn(&write->request.asker)) {
+        return;
+    }
+    const struct list *requests = &write->group->requests;
+    for (struct list *at = write->in_group.previous; at != requests; at = at->previous) {
+        struct kept *earlier = OWNER_OF(at, struct kept, in_group);
+        if (kept_share_chain(earlier, write) && kept_is_ordered_doubt(earlier)) {
+            earlier->is_passed = !MUTANT(MUT_ANSWERED_WRITE_PASSES_NONE);
+            return;
+        }
     }
 }
 

@@ -222,6 +222,9 @@ void request_end(struct txns *txns, struct txn_request *request, bool is_done)
     }
     txns->stats.failures += !is_done && request->answer.data[0] == '-';
     request_leave(txns, request);
+    if (is_done) {
+        answer_mark_result(&txns->shard->answers);
+    }
     answer_replay(&txns->shard->answers, &record->asker, record->command,
                   done_in != NULL && done_in->is_plain && !request_is_stopped(request)
                       ? plain_reply(request)
