@@ -51,6 +51,14 @@ bool step_has_word(const struct step *step, const char *word)
     return has;
 }
 
+/* Without a destination these commands are reads (docs/applications/DIFFERENCES.md). */
+uint32_t step_flags(const struct step *step)
+{
+    bool is_read = step_is_among(step, " sort georadius georadiusbymember ") &&
+                   !step_has_word(step, "STORE") && !step_has_word(step, "STOREDIST");
+    return is_read ? COMMAND_READ : step->command->flags;
+}
+
 bool step_is_of_catalog(const struct step *step)
 {
     return strcmp(row_group(step->command), "scripting") == 0;

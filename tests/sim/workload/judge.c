@@ -81,14 +81,10 @@ static bool is_promised_among(const struct round *round, bool orders_pipelines,
             !has_level(later));
 }
 
-/* Without a destination these are reads too (docs/applications/DIFFERENCES.md). */
 static bool runs_as_read(const struct query *query)
 {
-    const struct step *step = &query->steps[0];
     return !query_writes(query) ||
-           (query->form == FORM_ALONE &&
-            step_is_among(step, " sort georadius georadiusbymember ") &&
-            !step_has_word(step, "STORE") && !step_has_word(step, "STOREDIST"));
+           (query->form == FORM_ALONE && (step_flags(query->steps) & COMMAND_WRITE) == 0);
 }
 
 /* Whether the later request reads or changes a key that the earlier one reads. */
@@ -199,7 +195,7 @@ static uint32_t unheard_refusals(const struct round *round, const struct query *
          round_has_limit(round, LIMIT_MEMORY) && query_is_script(query) && i < query->count; i++) {
         const struct step *step = &query->steps[i];
         bool is_unheard = query->fate != FATE_DONE || value_is_error(&step->reply, "UNHEARD");
-        steps |= (uint32_t)(is_unheard && (step->command->flags & COMMAND_DENYOOM) != 0) << i;
+        steps |= (uint32_t)(is_unheard && (step_flags(step) & COMMAND_DENYOOM) != 0) << i;
     }
     return steps;
 }
@@ -323,7 +319,7 @@ static bool is_plain_command(const struct query *query)
 
 static bool has_sudden_failure(const struct round *round)
 {
-    return !round_is_healthy(round) && round->event != EVENT_STOP && round->event != EVENT_DRAIN;
+    return round_has_failure(round) && round->event != EVENT_STOP && round->event != EVENT_DRAIN;
 }
 
 static size_t text_bytes(const struct value *value)
@@ -404,17 +400,49 @@ static bool is_refused_repetition(const struct round *round, const struct query 
             query_is_overtaken(query));
 }
 
+/* A function that may write is refused before it runs (docs/edge-cases/SCRIPTS.md). */
+static bool needs_memory(const struct query *query)
+{
+    bool needs = query->form == FORM_FCALL && !query->is_read_only;
+    for (uint32_t i = 0; i < query->count; i++) {
+        needs |= (step_flags(&query->steps[i]) & COMMAND_DENYOOM) != 0;
+    }
+    return needs;
+}
+
+/* A command that only deletes uses the disk's reserve (docs/edge-cases/DISK.md). */
+static bool needs_disk(const struct round *round, const struct query *query)
+{
+    if (query->form <= FORM_NUMBERED && (query->steps[0].command->flags & COMMAND_FREES) != 0) {
+        return round->has_lost_reserve;
+    }
+    return !runs_as_read(query) || (query_is_script(query) && !query->is_read_only);
+}
+
+/* False: the value is an OOM or a MISCONF that the request should not have got. */
+static bool fits_limits(const struct round *round, const struct query *query,
+                        const struct value *value)
+{
+    enum limit limit = value_limit(value);
+    return limit == LIMITS ||
+           (round_has_limit(round, limit) &&
+            (limit == LIMIT_MEMORY ? needs_memory(query) : needs_disk(round, query)));
+}
+
 /* A request that did not run has a reason that the manual names. */
 static bool has_reason(const struct round *round, const struct query *query)
 {
+    if (!fits_limits(round, query, &query->error) || !fits_limits(round, query, &query->reply)) {
+        return false;
+    }
     if (value_limit(&query->error) != LIMITS) {
-        return round_has_limit(round, value_limit(&query->error)) && may_write(query);
+        return true;
     }
     if (query->error.type != 0 || query->reply.type == 0) {
         bool is_at_all = has_level(query) && step_has_word(&query->steps[0], "ALL");
         return round_may_hurt(round, query->node) || is_overwritten(round, query) ||
                is_cut_short(round, query) || independent_has_strayed(round, query) ||
-               is_refused_repetition(round, query) || (is_at_all && !round_is_healthy(round));
+               is_refused_repetition(round, query) || (is_at_all && round_has_failure(round));
     }
     if (query->form == FORM_WATCHED && query->reply.type == '_') {
         /* Of a missing key or a stream, a replica knows nothing from before its start or copy. */

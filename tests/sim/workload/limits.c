@@ -17,7 +17,8 @@ enum {
     MANY_LIVES = 20,
 };
 
-/* This constant spares the seeds that are kept for other faults (killers.txt, runner/plan.py). */
+/* The constant is chosen so that the seeds in killers.txt and runner/plan.py get no limits, except
+ * those that are kept for a fault at a limit. */
 void limits_draw(struct plan *plan, uint64_t seed)
 {
     struct prng prng;
@@ -86,7 +87,7 @@ static void limit_switch(struct round *round, enum limit limit)
 {
     struct life *life = round->life;
     round->full[limit] = round->full[limit] != 0 ? 0 : victims_draw(life);
-    nodes_limit(life->nodes, limit, round->full[limit]);
+    round->has_lost_reserve |= nodes_limit(life->nodes, limit, round->full[limit]);
     if (life->is_traced) {
         printf("  after %" PRIu64 ", the set of nodes with %s is %x\n", life->clock,
                limit == LIMIT_MEMORY ? "full memory" : "a full disk", round->full[limit]);

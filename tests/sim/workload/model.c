@@ -433,11 +433,11 @@ static bool is_open(const struct round *round, const struct query *query, const 
                 (query->form == FORM_WATCHED && step == query->steps && step_is(step, "hgetall"));
     return query->fate != FATE_DONE || step_is_of_catalog(step) ||
            value_is_error(&step->reply, "UNHEARD") || (lags && round->event == EVENT_TICK) ||
-           value_cluster_error(&step->reply) != NULL ||
+           (value_cluster_error(&step->reply) != NULL && value_limit(&step->reply) == LIMITS) ||
            (step_is_among(step, " get getv ") && step_has_word(step, "ANY") &&
             nodes_count(round->life->nodes) > 1) ||
            (step_is_among(step, " keys scan dbsize randomkey ") && sees_moments) ||
-           (step_is_among(step, " publish spublish ") && !round_is_healthy(round));
+           (step_is_among(step, " publish spublish ") && round_has_failure(round));
 }
 
 static bool step_run(struct model *model, const struct round *round, const struct query *query,
@@ -460,19 +460,34 @@ static bool step_run(struct model *model, const struct round *round, const struc
     return is_open(round, query, step) || replies_agree(step, &model->reply);
 }
 
+/* A full node refuses a transaction or a function as a whole.  Only a script without flags is
+ * refused single calls: those that need memory, until it has begun to write
+ * (docs/edge-cases/SCRIPTS.md). */
+static bool may_be_refused(const struct query *query, const struct step *step, bool has_written)
+{
+    return (query->form == FORM_EVAL || query->form == FORM_EVALSHA) && !has_written &&
+           (step_flags(step) & COMMAND_DENYOOM) != 0;
+}
+
 uint32_t model_run(struct model *model, const struct round *round, const struct query *query,
                    uint32_t late, uint32_t refused)
 {
     uint32_t done = 0;
+    bool has_written = false;
     thresholds = model->thresholds;
     select_database(model, query->database);
     for (; done < query->count; done++) {
         model->now_ms = (late >> done % 32 & 1) != 0 ? query->answered_ms : query->sent_ms;
         const struct step *step = &query->steps[done];
-        bool is_refused = (refused >> done % 32 & 1) != 0 || value_is_refusal(&step->reply);
-        if (!is_refused && !step_run(model, round, query, step)) {
+        bool is_refused =
+            (refused >> done % 32 & 1) != 0 || value_limit(&step->reply) == LIMIT_MEMORY;
+        if (is_refused && may_be_refused(query, step, has_written)) {
+            continue;
+        }
+        if (!step_run(model, round, query, step)) {
             break;
         }
+        has_written |= (step_flags(step) & (COMMAND_WRITE | COMMAND_PUBSUB)) == COMMAND_WRITE;
     }
     (void)kv_reclaim(model->kv, UINT32_MAX);
     thresholds = model->life->plan.thresholds;

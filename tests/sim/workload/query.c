@@ -258,18 +258,18 @@ bool query_writes(const struct query *query)
     return writes;
 }
 
-static void put_script(struct command_text *text, struct life *life, const struct query *query)
+static void put_script(struct command_text *text, struct life *life, struct query *query)
 {
     static const char *const commands[][2] = { { "EVAL", "EVAL_RO" },
                                                { "EVALSHA", "EVALSHA_RO" },
                                                { "FCALL", "FCALL_RO" } };
-    bool is_read = !query_writes(query) && prng_chance(&life->prng, 1, 2);
-    put(text, slice_from(commands[query->form - FORM_EVAL][is_read]));
+    query->is_read_only = !query_writes(query) && prng_chance(&life->prng, 1, 2);
+    put(text, slice_from(commands[query->form - FORM_EVAL][query->is_read_only]));
     if (query->form == FORM_EVAL) {
         put_body(text, query);
     } else {
         put(text, slice_from(query->form == FORM_EVALSHA ? life->script_sha
-                             : is_read                   ? "read"
+                             : query->is_read_only       ? "read"
                                                          : "run"));
     }
     put_number(text, (uint32_t)__builtin_popcount(query->declared));
@@ -342,11 +342,6 @@ const char *value_cluster_error(const struct value *value)
         }
     }
     return NULL;
-}
-
-bool value_is_refusal(const struct value *value)
-{
-    return value_cluster_error(value) != NULL && !value_is_error(value, "UNKNOWN");
 }
 
 enum limit value_limit(const struct value *value)

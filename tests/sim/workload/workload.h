@@ -147,7 +147,8 @@ struct query {
     enum form form;
     uint32_t client, node, database;
     bool is_resp3;
-    bool is_queued; /* a script, as the only call between MULTI and EXEC */
+    bool is_queued;    /* a script, as the only call between MULTI and EXEC */
+    bool is_read_only; /* a script that was sent with EVAL_RO or its like */
     uint32_t count;
     struct step *steps;
     uint32_t declared; /* of a script, a set of names */
@@ -184,6 +185,8 @@ static inline bool step_is(const struct step *step, const char *name)
 bool step_is_among(const struct step *step, const char *names);
 bool step_has_word(const struct step *step, const char *word);
 bool step_is_of_catalog(const struct step *step);
+/* Returns the flags of its command, but those of a read for a call that lacks a destination. */
+uint32_t step_flags(const struct step *step);
 
 /* ── a round ─────────────────────────────────────────────────────────────────────────────────── */
 
@@ -227,6 +230,7 @@ struct round {
     uint32_t groups_before;
     uint32_t limits;       /* a set: these come and go */
     uint32_t full[LIMITS]; /* the set of nodes that are at each limit now */
+    bool has_lost_reserve; /* A full disk was left with no byte for deletions and votes. */
     /* These clients have lost their connections in the middle of a long reply. */
     bool is_cut_short[CLIENTS_MAX];
     const char *focus[2]; /* most calls are of these groups of commands */
@@ -246,10 +250,17 @@ static inline bool round_is_healthy(const struct round *round)
     return round->event < EVENT_CRASH && !round_has_limit(round, LIMIT_DISK);
 }
 
+/* A node or a link fails, or a disk has no byte left.  A full disk that has its reserve is no such
+ * failure: its node hands over, as at a FAILOVER (docs/runbooks/FULL-DISK.md). */
+static inline bool round_has_failure(const struct round *round)
+{
+    return round->event >= EVENT_CRASH || round->has_lost_reserve;
+}
+
 /* Whether the node's clients may see more than a pause. */
 static inline bool round_may_hurt(const struct round *round, uint32_t node)
 {
-    return round->life->plan.is_drill ? node == round->life->victim : !round_is_healthy(round);
+    return round->life->plan.is_drill ? node == round->life->victim : round_has_failure(round);
 }
 
 /* In MIX_CHURN such a client only reads. */
@@ -314,8 +325,6 @@ bool query_may_join(const struct query *query);
 bool query_writes(const struct query *query);
 /* UNKNOWN, NOQUORUM, OOM and their like; NULL: it is no such error. */
 const char *value_cluster_error(const struct value *value);
-/* Whether it is such an error, and says that nothing was done. */
-bool value_is_refusal(const struct value *value);
 /* The limit that this error reports; LIMITS: none. */
 enum limit value_limit(const struct value *value);
 void step_print(const struct step *step, struct buffer *out);
@@ -345,8 +354,9 @@ void nodes_begin(struct nodes *nodes, enum event event);
 uint64_t nodes_take_lost_loans(struct nodes *nodes, uint32_t node);
 /* Returns the set of nodes that take themselves for the partition's leader. */
 uint32_t nodes_leaders(const struct nodes *nodes, uint32_t partition);
-/* From now on this set of nodes is at the limit, and all others have room. */
-void nodes_limit(struct nodes *nodes, enum limit limit, uint32_t full);
+/* From now on this set of nodes is at the limit, and all others have room.  Returns whether this
+ * call has left a disk with no byte at all. */
+bool nodes_limit(struct nodes *nodes, enum limit limit, uint32_t full);
 /* What the event does after a while, which is usually to heal. */
 void nodes_go_on(struct nodes *nodes, enum event event);
 /* Heals, lifts the limits, and waits until all that the round has begun is over. */
@@ -381,8 +391,9 @@ struct model *model_new(struct life *life);
 void model_free(struct model *model);
 void model_flush(struct model *model);
 /* Runs the set of steps `late` at the time of the request's reply, and the others at the time of
- * its sending.  It leaves out the set `refused`, and the steps whose replies are refusals.  Returns
- * how many got the cluster's reply; it stops at the first that does not. */
+ * its sending.  It leaves out the set `refused`, and the steps that got OOM, where a script may
+ * be refused them.  Returns how many got the cluster's reply; it stops at the first that does
+ * not. */
 uint32_t model_run(struct model *model, const struct round *round, const struct query *query,
                    uint32_t late, uint32_t refused);
 /* Its own reply to the last step that it ran. */
