@@ -9,9 +9,10 @@
 
 The server under test is $MINIDB (default build/minidb), the client $MINIDB_CLI.  Servers listen on
 127.0.0.1 on a port the kernel chose, keep their data in a temporary directory, and are ended by
-their process id.
+their process id.  Their notes (src/node/log_note.h) lie in a folder that goes with the suite.
 """
 
+import atexit
 import glob
 import os
 import random
@@ -54,6 +55,24 @@ CLUSTER_PORT_OFFSET = 1000
 PORTS = [FIRST_PORT + block * CLUSTER_PORT_OFFSET + at
          for block in (0, 2) for at in range(CLUSTER_PORT_OFFSET)]
 GIVEN = []
+
+
+def give_notes_a_place():
+    """A killed server leaves its note behind.  Child processes inherit the folder.  Its name says
+    which process removes it, because that one may fork, or start again by exec."""
+    def remove():
+        if place.startswith(f"{prefix}{os.getpid()}-"):
+            shutil.rmtree(place, ignore_errors=True)
+
+    prefix = "/dev/shm/minidb-notes-"
+    place = os.environ.get("RUNTIME_DIRECTORY", "")
+    if not place.startswith(prefix) and os.access("/dev/shm", os.W_OK):
+        place = os.environ["RUNTIME_DIRECTORY"] = tempfile.mkdtemp(prefix=f"{prefix}{os.getpid()}-")
+        os.chmod(place, 0o1777)     # Some servers run as other users.
+    atexit.register(remove)
+
+
+give_notes_a_place()
 
 
 def is_free(port):

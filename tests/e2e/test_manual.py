@@ -76,7 +76,8 @@ class Reader(contextlib.ExitStack):
     def __init__(self):
         super().__init__()
         self.home = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="minidb-manual-")))
-        self.environment = {"HOME": self.home, "PATH": f"{self.home}/build:{os.environ['PATH']}"}
+        self.environment = {"HOME": self.home, "PATH": f"{self.home}/build:{os.environ['PATH']}",
+                            "RUNTIME_DIRECTORY": os.environ.get("RUNTIME_DIRECTORY", "")}
         self.profile = ""
         self.services = {}
         for folder in ("build", "tools", "bare"):
