@@ -102,6 +102,20 @@ class Slips(Case):
         self.assertEqual(nodes[0].log().count("event=redeliver_suspect"), 2)
 
 
+class ClaimDropper(Relay):
+    drops_claims = False
+
+    def _pass_on(self, source, to, left):
+        with contextlib.suppress(OSError):
+            while data := source.recv(65536):
+                if self.drops_claims and b"CLAIM" in data:
+                    self.is_stuck = True
+                else:
+                    to.sendall(data)
+        with contextlib.suppress(OSError):
+            to.shutdown(socket.SHUT_RDWR)
+
+
 class LostWrites(Case):
     """A standby that is put back to an earlier copy of its files has lost acknowledged writes, as
     after a power loss."""
@@ -162,6 +176,18 @@ class LostWrites(Case):
                       apply(self.port, status_of(self.port)[b"sequence"] + 1, applier=before))
         self.follower("rival")
         self.assertIn("another applier", self.ends(applier, DISMISSED))
+
+    def test_the_loss_is_printed_before_the_standby_is_claimed_again(self):
+        relay = self.enterContext(ClaimDropper(self.port))
+        applier = self.applier(self.source, relay.port)
+        applier.says("all is here")
+        self.remember()
+        self.write()
+        relay.drops_claims = True
+        self.forget()
+        harness.await_true("the applier claims the standby", lambda: relay.is_stuck)
+        applier.process.kill()
+        applier.says("goes back: the standby has lost its latest changes")
 
     def test_a_lost_claim_is_not_taken_for_a_rival(self):
         self.follower().stop()

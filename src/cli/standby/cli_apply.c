@@ -209,7 +209,7 @@ static bool is_still_ours(struct cli_apply *apply, const struct standby_record *
     return !apply->is_replaced || cli_fail(apply->target.error, "%s", standby_has_rival);
 }
 
-bool cli_apply_rewind(struct cli_apply *apply)
+bool cli_apply_find_loss(struct cli_apply *apply)
 {
     if (!apply->has_gap && !apply->is_replaced) {
         return false;
@@ -222,21 +222,26 @@ bool cli_apply_rewind(struct cli_apply *apply)
     if (!is_still_ours(apply, &failed)) {
         return false;
     }
-    if (apply->groups_max == 0) {
-        return cli_fail(apply->target.error,
-                        "the standby has lost its latest changes; run the command again if it has "
-                        "one group, and otherwise begin a new standby");
-    }
+    apply->record.is_move = failed.is_move;
+    return apply->groups_max > 0 ||
+           cli_fail(apply->target.error,
+                    "the standby has lost its latest changes; run the command again if it has "
+                    "one group, and otherwise begin a new standby");
+}
+
+bool cli_apply_rewind(struct cli_apply *apply)
+{
     /* The sequence numbers will be used again.  The new id keeps out a late copy of a batch that
      * had one of them. */
-    if (!cli_apply_claim(apply, failed.is_move)) {
+    if (!cli_apply_claim(apply, apply->record.is_move)) {
         return false;
     }
     if (apply->groups_max == 1 || apply->record.state == STANDBY_LOADING) {
         return true;
     }
     /* Each group may have lost other batches, so no position fits all keys.  The record tells that
-     * to any later applier.  The keys stay readable, because they may be the last copy. */
+     * to any later applier.  The keys stay readable, because they may be the last copy.
+     * This batch cannot precede the claim, or it could let in a late copy of the refused one. */
     apply->record.position = position_voided(apply->record.position);
     return cli_apply_send(apply) && cli_apply_wait(apply);
 }

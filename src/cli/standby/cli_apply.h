@@ -11,7 +11,7 @@
  * standby with several loses its position, and keeps its keys until the user allows a new base.
  *
  * A function that returns false has said why in the error buffer, and the applier is then useless,
- * unless cli_apply_retry_singly or cli_apply_rewind succeeds.
+ * unless cli_apply_retry_singly or cli_apply_find_loss succeeds.
  *
  * Read next: services/standby/standby.h.
  */
@@ -59,9 +59,11 @@ MUST_USE bool cli_apply_raise(struct cli_apply *apply, uint64_t version);
 /* After a failure.  A full standby refuses a batch as a whole, though its first commits may make
  * room.  True: the error is cleared, and the commits after apply->record have to come again. */
 MUST_USE bool cli_apply_retry_singly(struct cli_apply *apply);
-/* After a failure.  True: the standby had lost batches or the claim, and is claimed again.  The
- * error is cleared.  The commits after apply->record have to come again, or a base if the record
- * says loading or has lost its position. */
+/* After a failure.  Returns whether the standby has lost batches or the claim.  If so, the error is
+ * cleared, apply->record is what has survived, and cli_apply_rewind has to follow. */
+MUST_USE bool cli_apply_find_loss(struct cli_apply *apply);
+/* Claims the standby again.  The commits after apply->record have to come again, or a base if the
+ * record says loading or has lost its position. */
 MUST_USE bool cli_apply_rewind(struct cli_apply *apply);
 /* Whether this or an earlier applier has found that no position fits all of the standby's keys. */
 bool cli_apply_has_lost_position(const struct cli_apply *apply);

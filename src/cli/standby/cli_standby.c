@@ -327,17 +327,19 @@ static bool follow(struct follower *follower, bool needs_base)
 /* After a failure.  Clears the error if the standby has only lost its latest writes. */
 static bool may_go_back(struct follower *follower)
 {
-    if (!cli_apply_rewind(&follower->apply)) {
+    struct cli_apply *apply = &follower->apply;
+    if (!cli_apply_find_loss(apply)) {
         return false;
     }
+    /* This line comes first, because it is the only trace if the applier dies during the rewind. */
+    printf("%s: the standby has lost its latest changes\n",
+           apply->record.state == STANDBY_LOADING ? "begins anew"
+           : apply->groups_max > 1                ? "cannot go back"
+                                                  : "goes back");
+    (void)fflush(stdout);
     follower->is_too_old = false;
     cli_mirror_forget_target(&follower->mirror);
-    printf("%s: the standby has lost its latest changes\n",
-           follower->apply.record.state == STANDBY_LOADING ? "begins anew"
-           : cli_apply_has_lost_position(&follower->apply) ? "cannot go back"
-                                                           : "goes back");
-    (void)fflush(stdout);
-    return true;
+    return cli_apply_rewind(apply);
 }
 
 /* Follows until a signal has come, from the record's position or after a new base. */
