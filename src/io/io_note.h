@@ -21,11 +21,12 @@ enum { IO_NOTE_WORDS = 2, IO_NOTE_NAME_BYTES = 40 };
 /* A backend's own struct begins with this one. */
 struct io_note {
     volatile uint64_t *words; /* There are IO_NOTE_WORDS of them. */
+    /* Another process has the note open.  The words are a copy, which no later process finds. */
+    bool is_copy;
 };
 
 /* Opens the note with this name, or makes one of zeros.  The name is a file name that fits into
- * IO_NOTE_NAME_BYTES.  Returns -EWOULDBLOCK if another process has the note open, and another
- * -errno if the machine has no safe place or no room for it. */
+ * IO_NOTE_NAME_BYTES.  Returns -errno if the machine has no safe place or no room for it. */
 MUST_USE int io_note_open(struct io *io, const char *name, struct io_note **out_note);
 /* Frees `note`.  The next process finds its numbers only if it `is_kept`. */
 void io_note_close(struct io *io, struct io_note *note, bool is_kept);

@@ -8,11 +8,21 @@
 #include "node/node.h"
 #include "partition/recovery/recovery.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 
 /* The note's words are data_dir_meta.boots, and the sequence number behind the last record. */
 enum { WORD_START, WORD_END };
+
+static void failure_log(const struct node *node, int status, const char *reason)
+{
+    bool is_harmless = node->config->appendfsync == AOF_SYNC_ALWAYS;
+    log_event(node->log, is_harmless ? LOG_INFO : LOG_WARN, "log_note_failed",
+              LOG_ERRNO("error", status), LOG_STR("reason", reason),
+              LOG_STR("meaning", "unless appendfsync is always, a volume that loses its cache "
+                                 "without a reboot may go unnoticed"));
+}
 
 void log_note_open(struct node *node)
 {
@@ -21,10 +31,9 @@ void log_note_open(struct node *node)
                    data_dir_birth(node->cluster.data_dir));
     int status = io_note_open(node->io, name, &node->log_note);
     if (status < 0) {
-        log_event(node->log, LOG_INFO, "log_note_failed", LOG_ERRNO("error", status),
-                  LOG_STR("meaning", "$RUNTIME_DIRECTORY, or else /dev/shm, is no usable tmpfs. "
-                                     "Unless appendfsync is always, a volume that loses its cache "
-                                     "without a reboot may go unnoticed"));
+        failure_log(node, status, "$RUNTIME_DIRECTORY, or else /dev/shm, is no usable tmpfs");
+    } else if (node->log_note->is_copy) {
+        failure_log(node, -EBUSY, "another process holds the note, so this one only reads it");
     }
 }
 

@@ -9,10 +9,16 @@
  * Only such a proof counts.  A missing note proves nothing, because containers and service managers
  * delete notes, and a supposed power loss of a majority needs all members back.
  *
- *   whose     The name has the directory's identity and birth, so a copy has a note of its own.
- *   when      The note has the number of its start, and is void once the meta file counts another.
- *   a crash   The write that counts the next start also stores the loss in the meta file.  So a
- *             crash during the recovery finds either the valid note or that verdict.
+ * A note is named after the directory's identity and the time at which its lock file was made.  So
+ * a copy of the files has a note of its own.  It shares the original's note if the file system does
+ * not keep that time, or if the whole volume was cloned block by block.
+ *
+ * The note has the number of its writer's start, and is void once the meta file counts another.
+ * The write that counts the next start also stores a loss in the meta file.  So a start after a
+ * crash during the recovery finds either the valid note or that verdict.
+ *
+ * The last process may hang on the lost volume and still hold the note.  The next one then reads
+ * the note all the same, but runs without one of its own.
  *
  * Read next: partition/recovery/recovery.h.
  */

@@ -6,6 +6,7 @@ nothing has been synced in between.
 """
 
 import contextlib
+import fcntl
 import os
 import pathlib
 import shutil
@@ -141,6 +142,21 @@ class Standalone(NotesCase):
         server.options = list(LAX)
         self.assertIn(LOST, server.start().log())
 
+    def test_a_note_that_a_hanging_process_holds_is_read_and_left_alone(self):
+        server = self.server()
+        self.lose_writes(server)
+        note, = self.notes()
+        with open(note, "rb") as held:
+            fcntl.flock(held, fcntl.LOCK_EX)
+            words = held.read()
+            self.assertIn(f" lost_records={len(KEYS)} ", server.start().log())
+            self.assertRegex(server.log(), f"{NO_NOTE}.*another process")
+            server.kill()
+            self.write(server.start())
+            self.assertEqual(server.log().count(LOST), 1)
+            self.assertEqual(server.stop(), 0)
+            self.assertEqual(note.read_bytes(), words)
+
     def test_a_node_has_one_note_until_it_stops_cleanly(self):
         one, other = self.server(), self.server()
         self.kill_is_harmless(one)
@@ -181,7 +197,7 @@ class Standalone(NotesCase):
 class Places(NotesCase):
     def goes_on_without_a_note(self, reason):
         server = self.server()
-        self.assertRegex(server.log(), f"{NO_NOTE}.*{reason}")
+        self.assertRegex(server.log(), f"level=warn {NO_NOTE}.*{reason}")
         self.kill_is_harmless(server)
 
     def test_the_first_of_several_is_used(self):
@@ -191,6 +207,11 @@ class Places(NotesCase):
     def test_a_missing_one(self):
         os.environ["RUNTIME_DIRECTORY"] += "/missing"
         self.goes_on_without_a_note("No such file")
+
+    def test_a_node_that_syncs_each_write_is_not_warned(self):
+        os.environ["RUNTIME_DIRECTORY"] += "/missing"
+        server = self.enterContext(harness.Server("--appendfsync", "always"))
+        self.assertIn(f"level=info {NO_NOTE}", server.log())
 
     def test_one_on_a_disk(self):
         place = os.environ["RUNTIME_DIRECTORY"] = self.enterContext(tempfile.TemporaryDirectory())

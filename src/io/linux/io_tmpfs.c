@@ -30,6 +30,11 @@ struct tmpfs_note {
     char name[IO_NOTE_NAME_BYTES];
 };
 
+struct copied_note {
+    struct io_note note;
+    uint64_t words[IO_NOTE_WORDS];
+};
+
 /* ── the folder ──────────────────────────────────────────────────────────────────────────────── */
 
 /* On a disk, a store into a mapped file could stall the loop or raise SIGBUS. */
@@ -163,6 +168,23 @@ static int file_map(int file, void **out_mapping)
     return *out_mapping == MAP_FAILED ? -errno : 0;
 }
 
+/* The holder of the lock may be a process that hangs on a lost volume, so its words still count. */
+static int note_copy(int folder, const char *name, struct io_note **out_note)
+{
+    int file = openat(folder, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+    if (file < 0) {
+        return -errno;
+    }
+    struct copied_note *copy = mem_zalloc(sizeof(*copy));
+    if (read(file, copy->words, NOTE_BYTES) != NOTE_BYTES) {
+        memset(copy->words, 0, NOTE_BYTES); /* The holder is just making the note. */
+    }
+    (void)close(file);
+    copy->note = (struct io_note){ .words = copy->words, .is_copy = true };
+    *out_note = &copy->note;
+    return 0;
+}
+
 int io_tmpfs_note_open(struct io *io, const char *name, struct io_note **out_note)
 {
     (void)io;
@@ -172,6 +194,11 @@ int io_tmpfs_note_open(struct io *io, const char *name, struct io_note **out_not
     }
     void *mapping = NULL;
     int file = file_lock(folder, name, O_CREAT);
+    if (file == -EWOULDBLOCK) {
+        int copied = note_copy(folder, name, out_note);
+        (void)close(folder);
+        return copied;
+    }
     int status = file < 0 ? file : file_map(file, &mapping);
     folder_trim(folder);
     if (status < 0) {
@@ -193,6 +220,10 @@ int io_tmpfs_note_open(struct io *io, const char *name, struct io_note **out_not
 void io_tmpfs_note_close(struct io *io, struct io_note *note, bool is_kept)
 {
     (void)io;
+    if (note->is_copy) {
+        mem_free(note);
+        return;
+    }
     struct tmpfs_note *own = (struct tmpfs_note *)note;
     if (!is_kept) {
         (void)unlinkat(own->folder, own->name, 0);

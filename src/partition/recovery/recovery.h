@@ -99,10 +99,10 @@ void recovery_logs_drop(struct recovery_result *result);
 bool recovery_is_settled(const struct consensus *consensus);
 /* Notes in the meta file's contents on which machine, and how, this process writes the log; the
  * next recovery asks for it.  Called at start (is_settled: no suspects), and before every later
- * write of the meta file (is_settled: recovery_is_settled): as long as a replica is suspect the old
- * notes stay, so that a crash does not make it look sound.  For the same reason a stop may only be
- * called clean when the node is settled. */
+ * write of the meta file (is_settled: recovery_is_settled): as long as a replica is suspect these
+ * fields keep their old values, so that a crash does not make it look sound.  For the same reason a
+ * stop may only be called clean when the node is settled. */
 void recovery_stamp(struct io *io, bool is_settled, enum aof_sync sync, struct data_dir_meta *meta);
 /* Makes the meta file's contents look as after a power loss, for as long as recovery_stamp keeps
- * the old notes.  A start calls it before that function if recovery_result.has_lost_cache. */
+ * those fields.  A start calls it before that function if recovery_result.has_lost_cache. */
 void recovery_stamp_lost_cache(struct data_dir_meta *meta);
