@@ -118,7 +118,7 @@ calls = nm -Ag $1 | awk '{split($$1,f,":")} $$2=="U"{uses[f[1]" "$$3]} $$2!="U"{
   END{for(u in uses){split(u,p," "); if(p[2] in home) print p[1],home[p[2]]}}'
 # Planning may call only these questions, which change nothing.
 PLAN_OK := command_effect|command_key_run|hash_slot|forward_holds|forward_may_keep_pop|locks_hold
-PLAN_OK := $(PLAN_OK)|families_place|local_reads_precede|raft_lease_until_ms|request_level
+PLAN_OK := $(PLAN_OK)|families_place|local_reads_precede|log_ahead_holds|raft_lease_until_ms|request_level
 PLAN_OK := $(PLAN_OK)|seen_compares|seen_may_read|shard_lacks_partition|txns_may_survey
 .PHONY: direction
 direction: $(LAYERS:%=$(B)/lib%.a)

@@ -242,6 +242,25 @@ TEST(a_later_write_that_still_waits_at_the_leader_is_withdrawn)
     several_free(&scene.nodes);
 }
 
+/* Two pops of the leader's own client wait for a lock, and are withdrawn.  The deletion behind them
+ * has no number, and must go back with them. */
+TEST(a_leader_that_asks_itself_keeps_the_order_of_its_own_clients)
+{
+    struct scene scene = scene_new(9);
+    struct forward *forward = scene.part->minidb->cluster.forward;
+    stop_at(&scene, transfer, HOLDER_PREPARED, /* pause_ms= */ 300);
+    (void)request(&scene, scene.part,
+                  "EXEC 2 LPOP {%p}q 2 INCR %p 3 SET {%p}n 1\r\nEXEC 2 LPOP {%p}q 2 INCR %p", 2);
+    (void)request(&scene, scene.part, "DEL {%p}n", 2);
+    CHECK_EQ(forward->kept_count, 2);
+    forward_group(forward, replica_of(scene.part, scene.p)->group)->inquiry.state = INQUIRY_DUE;
+    forward->inquiry_ms = 0;
+    io_wake(scene.part->io);
+    CHECK(strstr(heard(scene.part, 1900), "+OK") != NULL);
+    CHECK(begins(request(&scene, scene.part, "EXISTS {%p}n", 1000), ":0"));
+    several_free(&scene.nodes);
+}
+
 /* A call of a function is built anew at a split, with its code. */
 TEST(a_refused_write_stays_undone_through_a_split)
 {

@@ -31,6 +31,7 @@ static const struct pair {
     { "MGET a b k k\r\nDEL k\r\n", "*4\r\n$-1\r\n$-1\r\n$5\r\ntoken\r\n$5\r\ntoken\r\n", ":1\r\n",
       true },
     { "EVAL_RO \"" READ_DECLARED "\" 2 a k\r\nDEL k\r\n", "$5\r\ntoken\r\n", ":1\r\n", true },
+    { "GET k\r\nEXEC 3 SET a 1 1 DBSIZE\r\n", "$5\r\ntoken\r\n", "*2\r\n+OK\r\n:2\r\n", true },
     { "OBJECT ENCODING k\r\nDEL k\r\n", "$6\r\nembstr\r\n", ":1\r\n", true },
     { "GET k\r\nFLUSHDB\r\n", "$5\r\ntoken\r\n", "+OK\r\n", true },
     { "GET k\r\nONCE app 1 EVAL \"return redis.call('INCRBY', KEYS[1], 0)\" 1 n\r\n",

@@ -559,6 +559,8 @@ TEST(slow_commits_are_not_taken_for_a_cut)
         send_text(nodes.first, "LPOP {k}q\r\n");
         for (uint32_t ms = 0; ms < BACK_MS; ms += 200) {
             client_send(failing, "EVAL \"return {err='TRYAGAIN x'}\" 0\r\n");
+            /* A script's own error is no failure, so one is noted in its place. */
+            conn_note_given_up(server_next_conn(nodes.first->minidb->server, NULL));
             run_ms(nodes.first, 200);
         }
     }

@@ -382,10 +382,15 @@ TEST(close_on_timeout_closes_in_the_place_of_the_error)
     };
     struct scene scene = scene_with(3, "close-on-timeout", "yes");
     (void)client_at(&scene, scene.nodes.first,
-                    "GET k\r\nEVAL \"return {err='UNKNOWN in times'}\" 0\r\n");
+                    "SCRIPT LOAD \"return {err='UNKNOWN in times'}\"\r\n"
+                    "GET k\r\nONCE me 1 EVAL \"return {err='UNKNOWN in times'}\" 0\r\n");
     CHECK(strstr(scene.heard.data, "-UNKNOWN in times") != NULL);
     char locked[256];
-    (void)snprintf(locked, sizeof(locked), "EVAL \"return {err='%s'}\" 0\r\n", txn_locked);
+    /* Under ONCE, the error of a script that is stored already counts as what it reads like. */
+    (void)snprintf(locked, sizeof(locked), "ONCE me 1 EVAL \"return {err='%s'}\" 0\r\n",
+                   txn_locked);
+    const char *plain = locked + strlen("ONCE me 1 ");
+    CHECK(sim_client_state(client_at(&scene, scene.nodes.first, plain)) == SIM_CLIENT_OPEN);
     CHECK(sim_client_state(client_at(&scene, scene.nodes.first, locked)) != SIM_CLIENT_OPEN);
     cut_off(&scene.nodes, scene.nodes.first);
     run_ms(&scene, 10000);
@@ -409,6 +414,9 @@ TEST(failures_at_a_node_that_is_in_touch_return_no_job)
     struct machine *at = scene.nodes.first;
     struct sim_client *worker = client_at(&scene, at, take_job);
     CHECK(begins(call(&scene, worker, "EVAL \"return {err='NOQUORUM x'}\" 0\r\n"), "-NOQUORUM"));
+    CHECK_EQ(server_stats(at->minidb->server)->given_up, 0);
+    CHECK(begins(call(&scene, worker, "ONCE me 1 EVAL \"return {err='NOQUORUM x'}\" 0\r\n"),
+                 "-NOQUORUM"));
     CHECK(server_stats(at->minidb->server)->given_up > 0);
     run_ms(&scene, BACK_MS);
     CHECK_EQ(count_of(&scene, "LLEN q\r\n"), 0);

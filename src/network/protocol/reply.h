@@ -29,7 +29,7 @@ struct reply {
     enum protocol protocol; /* HELLO changes it before it writes its reply */
     struct buffer *out;     /* where encoded bytes go; borrowed */
     bool is_error;          /* an error was written at top level (of a sink: anywhere) */
-    bool is_result;         /* That error is the request's own, whatever it reads like. */
+    bool is_result;         /* An error is the request's own, whatever it reads like. */
     bool is_sink;           /* nothing is encoded */
     bool is_kept;           /* said again later: RESP2's two nulls are told apart, and pairs */
     int64_t sum;            /* of a sink: the integers written, added up */

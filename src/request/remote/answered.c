@@ -62,13 +62,14 @@ static bool kept_answered(struct forward *forward, struct kept *kept, struct sli
             ? NULL
             : loans_borrow(&forward->loans, forward->answering_link, answer->id, gaps);
     if (UNLIKELY(kept->group->requests.next != &kept->in_group) && kept->request.is_write) {
-        kept_leave_chain(kept, /* may_have_run= */ resp.data[0] != '-' || answer->is_result);
+        kept_leave_chain(kept, /* may_have_run= */ resp.data[0] != '-' || answer->is_result ||
+                                   error_begins(resp, "UNKNOWN"));
     }
     if (UNLIKELY(kept->may_expose)) {
         held_note_answer(forward, kept, resp, answer);
     }
     if (UNLIKELY(kept->is_judged)) {
-        held_keep(forward, kept, resp, version, borrowed);
+        held_keep(forward, kept, resp, answer, borrowed);
     } else {
         forward_settle(forward, kept);
         if (UNLIKELY(answer->is_result)) {

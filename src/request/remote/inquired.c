@@ -66,6 +66,9 @@ static void withdraw(struct forward *forward, const struct replica *replica, uin
 {
     struct withdrawal withdrawal = { forward, node };
     struct kept_group *group = forward_group(forward, replica->group);
+    if (node == forward->node && !MUTANT(MUT_UNNUMBERED_STAYS_QUEUED)) {
+        queue_pass_on(forward->dispatch, replica); /* These would overtake what is withdrawn. */
+    }
     queue_withdraw(forward->dispatch, replica, queued_withdraw, &withdrawal);
     for (struct list *at = group->cursor; at != &group->requests;) {
         struct kept *kept = OWNER_OF(at, struct kept, in_group);

@@ -43,7 +43,7 @@ enum {
 };
 
 static const char overtaken[] = "TRYAGAIN the write was not carried out, and a later request of "
-                                "this connection has overtaken it";
+                                "this connection may have run before it";
 
 /* ── chains ──────────────────────────────────────────────────────────────────────────────────── */
 
@@ -114,23 +114,23 @@ static uint32_t partition_of(struct forward *forward, const struct kept *kept)
     return overlay_home(forward->dispatch->shard, write.command, write.argc, write.argv);
 }
 
-/* Returns the group to ask next, or NULL if enough is known.  The group's own writes come first.  A
- * parked write matters only behind one of them that has not run. */
+/* Returns the group to ask next, or NULL if enough is known.  The group's own writes come first.
+ * If one of them has not run, the fates of the parked writes after it are needed too. */
 static struct kept_group *group_to_ask(struct forward *forward, struct kept_group *group,
                                        const struct chains *chains)
 {
     struct kept_group *other = NULL;
-    bool follows_gap = false;
+    bool follows_unrun = false;
     for (size_t i = 0; i < chains->count; i++) {
         const struct kept *kept = chains->writes[i];
-        follows_gap &= i > 0 && kept_share_chain(chains->writes[i - 1], kept);
+        follows_unrun &= i > 0 && kept_share_chain(chains->writes[i - 1], kept);
         if (kept->fate == WRITE_FATE_UNKNOWN && kept->group == group) {
             return group;
         }
-        if (kept->fate == WRITE_FATE_UNKNOWN && follows_gap && other == NULL) {
+        if (kept->fate == WRITE_FATE_UNKNOWN && follows_unrun && other == NULL) {
             other = forward_group(forward, partition_of(forward, kept));
         }
-        follows_gap |= kept->fate == WRITE_FATE_NOT_RUN && kept->group == group;
+        follows_unrun |= kept->fate == WRITE_FATE_NOT_RUN && kept->group == group;
     }
     if (other != NULL && group->inquiry.others_until_ms == 0) {
         group->inquiry.others_until_ms =

@@ -69,7 +69,8 @@ static bool awaits_own_disk(const struct dispatch *dispatch, const struct replic
  * connection sends next stays behind it.  A write that a late successor may overwrite: it is then
  * sent there.  A pop: if this node is cut off, the next leader is asked what became of it;
  * and a read after such a pop, which has to follow it there.  A request that was overtaken: a
- * deposed leader takes all kept requests after its own for undone (remote/deposed.c). */
+ * deposed leader takes all kept requests after its own for undone (remote/deposed.c).  And any
+ * request while the group awaits this node's disk. */
 static bool is_to_be_kept(const struct dispatch *dispatch, struct replica *replica,
                           const struct request *request)
 {

@@ -73,8 +73,7 @@ bool write_may_change_any_key(const struct request *write)
     struct call call;
     for (uint32_t at = 0; request_call_next(write, &at, &call);) {
         struct request one = { .command = call.command, .argc = call.argc, .argv = call.argv };
-        if (call.command != NULL &&
-            (call.command->flags & (COMMAND_WRITE | COMMAND_SCRIPT)) == COMMAND_WRITE &&
+        if (call.command != NULL && (call.command->flags & COMMAND_SCRIPT) == 0 &&
             has_unnamed_keys(&one)) {
             return true;
         }

@@ -34,6 +34,7 @@ struct held {
     struct buffer resp;
     struct gap *gaps;
     uint64_t version;
+    bool is_result;
     /* This is the answer of its shadow, or empty.  The numbers are those of the shadow. */
     struct buffer shadow_resp;
     uint64_t shadow_arrival, shadow_not_before;
@@ -47,13 +48,14 @@ static struct held *held_of(struct kept *read)
     return read->held;
 }
 
-void held_keep(struct forward *forward, struct kept *read, struct slice resp, uint64_t version,
-               struct gap *gaps)
+void held_keep(struct forward *forward, struct kept *read, struct slice resp,
+               const struct forward_wire_answer *answer, struct gap *gaps)
 {
     struct held *held = held_of(read);
     ASSERT(read->is_judged && held->resp.size == 0);
     buffer_append_slice(&held->resp, resp);
-    held->version = version;
+    held->version = answer->version;
+    held->is_result = answer->is_result;
     held->gaps = gaps;
     forward->stats.bytes += resp.size;
     forward_unlink(forward, read);
@@ -143,6 +145,7 @@ static void shadow_deliver(struct forward *forward, const struct kept *read)
         (void)text_to_u64(slice_make(number, both.size - value.size - strlen(":\r\n")), &version);
         resp = read->request.command->id == COMMAND_ID_get ? value : resp;
     }
+    answer_mark_result(forward->answers);
     answer_replay(forward->answers, &read->request.asker, read->request.command, resp, version);
 }
 
@@ -153,6 +156,9 @@ static void held_end(struct forward *forward, struct kept *read, struct later_wr
     const struct command *command = read->request.command;
     list_remove(&read->in_age);
     if (later.not_before > sending_in(read->id)) {
+        if (held->is_result) {
+            answer_mark_result(forward->answers);
+        }
         answer_replay_gaps(forward->answers, asker, command, buffer_slice(&held->resp),
                            held->version, held->gaps);
         held->gaps = NULL;

@@ -388,7 +388,7 @@ struct later_writes {
     } real;
 };
 
-/* True unless the write names the keys that it may change, or its answer is going to list them. */
+/* True unless the write names the keys that it may use, or its answer is going to list them. */
 bool write_may_change_any_key(const struct request *write);
 /* Enters a write, if it may have been carried out. */
 void write_index_add(const struct forward *forward, struct write_index *index,
@@ -432,8 +432,8 @@ static inline bool read_needs_version(const struct request *read)
 }
 
 /* A read that `is_judged` is answered.  This takes the place of settling it, and takes the gaps. */
-void held_keep(struct forward *forward, struct kept *read, struct slice resp, uint64_t version,
-               struct gap *gaps);
+void held_keep(struct forward *forward, struct kept *read, struct slice resp,
+               const struct forward_wire_answer *answer, struct gap *gaps);
 /* FORWARD_ANSWER_REPEATED has come.  False: it is malformed. */
 MUST_USE bool held_note_repeated(struct kept *kept, struct slice list);
 /* A write that `may_expose` is about to be settled by this answer, whose whole reply is `resp`. */

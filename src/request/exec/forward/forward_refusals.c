@@ -32,7 +32,8 @@ void kept_rewind(struct forward *forward, struct kept *kept)
         }
         group->is_renewed = true;
         kept_group_pause(forward, group);
-        if (kept->long_call != NULL) { /* The requests behind its outline were not refused. */
+        /* A long call is refused late.  The requests behind it may have run, and are sent again. */
+        if (kept->long_call != NULL) {
             kept_group_inquire(forward, group);
         }
     }

@@ -94,7 +94,8 @@ static void note_read(struct dispatch *dispatch, const struct replica *replica, 
 {
     const struct shard *shard = dispatch->shard;
     item->cold_ticket = 0;
-    if (shard->timer_ms - item->arrived_ms < shard->consensus->options.request_timeout_ms / 8) {
+    if (shard->timer_ms - item->arrived_ms < shard->consensus->options.request_timeout_ms / 8 ||
+        item->request->since_ms >= shard->timer_ms) {
         return;
     }
     for (struct queued *later = item; later != NULL; later = later->next) {
