@@ -265,7 +265,7 @@ uint64_t asker_seed(const struct answers *answers, const struct asker *asker)
     uint64_t words[2] = { 0 };
     if (conn != NULL) {
         words[0] = ~conn_id(conn); /* No link has such a number. */
-        words[1] = asker_ticket(asker);
+        words[1] = LIKELY(asker->kind == ASKER_CLIENT) ? asker->client.ticket : asker_ticket(asker);
     } else if (asker->kind == ASKER_REMOTE) {
         words[0] = asker->remote.link;
         words[1] = asker->remote.request;
