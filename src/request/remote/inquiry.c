@@ -47,10 +47,14 @@ static const char overtaken[] = "TRYAGAIN the write was not carried out, and a l
 
 /* ── chains ──────────────────────────────────────────────────────────────────────────────────── */
 
+/* A connection is known by its address, which must not decide the order of what is sent. */
 static int by_chain(const void *one, const void *other)
 {
     const struct kept *a = *(const struct kept *const *)one;
     const struct kept *b = *(const struct kept *const *)other;
+    if (a->request.source != b->request.source) {
+        return a->request.source < b->request.source ? -1 : 1;
+    }
     if (a->connection != b->connection) {
         return a->connection < b->connection ? -1 : 1;
     }
