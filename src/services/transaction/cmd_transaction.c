@@ -124,7 +124,8 @@ static void call_run(struct command_ctx *ctx, const struct call *call, uint32_t 
     }
     struct command_ctx inner = call_ctx(ctx, call, number);
     inner.other_calls = others;
-    if (UNLIKELY(seeds.size >= number * sizeof(uint64_t)) && !MUTANT(MUT_BUNDLE_DRAWS)) {
+    if (UNLIKELY(seeds.size > 0) && seeds.size >= number * sizeof(uint64_t) &&
+        !MUTANT(MUT_BUNDLE_DRAWS)) {
         inner.seed = load_u64(seeds.data + (number - 1) * sizeof(uint64_t));
     }
     if (LIKELY(reply_size(ctx->reply) <= REPLY_VALUES_BYTES_MAX)) {
