@@ -119,15 +119,20 @@ void mem_release(void)
     (void)malloc_trim(0);
 }
 
-void mem_find_sparse(void *const *memory, uint32_t count, bool *out_sparse)
+bool mem_is_sparse(const void *memory)
 {
     (void)memory;
-    memset(out_sparse, 0, count * sizeof(*out_sparse)); /* it does not tell */
+    return false; /* it does not tell */
+}
+
+void *mem_copy_densely(const void *memory, size_t size)
+{
+    return memcpy(mem_alloc(size), memory, size);
 }
 
 void *mem_move(void *memory, size_t size)
 {
-    void *moved = memcpy(mem_alloc(size), memory, size);
+    void *moved = mem_copy_densely(memory, size);
     mem_free(memory);
     return moved;
 }
@@ -203,23 +208,24 @@ struct utilization {
     size_t free, places, bytes;
 };
 
-void mem_find_sparse(void *const *memory, uint32_t count, bool *out_sparse)
+bool mem_is_sparse(const void *memory)
 {
-    struct utilization runs[MEM_SPARSE_MAX];
-    size_t size = count * sizeof(runs[0]);
-    ASSERT(count <= MEM_SPARSE_MAX);
-    bool is_told = mallctl("experimental.utilization.batch_query", runs, &size,
-                           (void *)(uintptr_t)memory, count * sizeof(*memory)) == 0;
-    for (uint32_t i = 0; i < count; i++) {
-        out_sparse[i] = is_told && runs[i].free * SPARSE_SHARE >= runs[i].places;
-    }
+    struct utilization run;
+    size_t size = sizeof(run);
+    bool is_told = mallctl("experimental.utilization.batch_query", &run, &size, (void *)&memory,
+                           sizeof(memory)) == 0;
+    return is_told && run.free * SPARSE_SHARE >= run.places;
 }
 
 /* Past the thread's own store of freed places: that would hand out the same ones again. */
+void *mem_copy_densely(const void *memory, size_t size)
+{
+    return memcpy(checked(mallocx(size, MALLOCX_TCACHE_NONE), size), memory, size);
+}
+
 void *mem_move(void *memory, size_t size)
 {
-    void *moved = checked(mallocx(size, MALLOCX_TCACHE_NONE), size);
-    memcpy(moved, memory, size);
+    void *moved = mem_copy_densely(memory, size);
     sdallocx(memory, size, MALLOCX_TCACHE_NONE);
     return moved;
 }

@@ -34,10 +34,11 @@ size_t mem_good_size(size_t size);
  * What many deletions leave behind are pages that are nearly empty.  Allocations that can move give
  * them back. */
 
-/* Whether each of these stands in a run of pages that has so much free room that it should go. */
-enum { MEM_SPARSE_MAX = 64 };
-void mem_find_sparse(void *const *memory, uint32_t count, bool *out_sparse);
-/* The same bytes in another place, in the fullest pages that have room; `memory` is freed. */
+/* Whether it stands in a run of pages that has so much free room that it should go. */
+bool mem_is_sparse(const void *memory);
+/* The same bytes in another place, in the run of pages that is being filled. */
+MUST_USE void *mem_copy_densely(const void *memory, size_t size);
+/* The same, and `memory` is freed. */
 MUST_USE void *mem_move(void *memory, size_t size);
 /* Bytes of the pages that hold allocations: never less than mem_allocated_bytes.  Refreshed
  * alike. */

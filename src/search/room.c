@@ -19,6 +19,11 @@ void *room_resize(uint64_t *bytes, void *memory, size_t size, size_t new_size)
     return new_size == size ? memory : mem_realloc(memory, new_size);
 }
 
+void *room_offer(struct mover *mover, void *memory, size_t size)
+{
+    return mover_offer(mover, memory, kv_size_class(size), /* is_shared= */ false);
+}
+
 char *room_copy(char *to, struct slice from, struct pace *pace)
 {
     while (from.size > 0) {

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "base/buffer.h"
+#include "base/mover.h"
 #include "base/pace.h"
 
 /* As realloc, and keeps *bytes up to date.  Size 0 goes with NULL.  Memory moves only when its size
@@ -14,6 +15,9 @@ static inline void room_free(uint64_t *bytes, void *memory, size_t size)
 {
     (void)room_resize(bytes, memory, size, 0);
 }
+
+/* As mover_offer, for memory of this size from room_resize. */
+MUST_USE void *room_offer(struct mover *mover, void *memory, size_t size);
 
 /* As mempcpy, buffer_reserve and buffer_append_slice, with pauses. */
 char *room_copy(char *to, struct slice from, struct pace *pace);

@@ -158,6 +158,8 @@ const uint64_t *mem_thread_counter(void)
 size_t mem_active_bytes(void) { return mem_allocated_bytes(); }
 size_t mem_resident_bytes(void) { return mem_allocated_bytes(); }
 size_t mem_retained_bytes(void) { return 0; }
+bool mem_is_sparse(const void *memory) { (void)memory; return false; }
+void *mem_copy_densely(const void *at, size_t size) { return memcpy(mem_alloc(size), at, size); }
 void *mem_move(void *memory, size_t size) { return mem_realloc(memory, size); }
 void mem_stats_refresh(void) {}
 void mem_release(void) {}
@@ -168,12 +170,6 @@ const char *mem_allocator_name(void) { return "simulated"; }
 void io_huge_pages_allow(bool allow) { (void)allow; }
 void io_os_name(char *out, size_t size) { (void)snprintf(out, size, "simulated"); }
 /* clang-format on */
-
-void mem_find_sparse(void *const *memory, uint32_t count, bool *out_sparse)
-{
-    (void)memory;
-    memset(out_sparse, false, count);
-}
 
 void io_usage_read(struct io_usage *out_usage)
 {

@@ -44,13 +44,18 @@ void chains_add(uint64_t *bytes, struct chains *chains, struct chain_link *link)
     spread(chains, link);
 }
 
-void chains_remove(uint64_t *bytes, struct chains *chains, struct chain_link *link)
+struct chain_link **chains_pointer_to(const struct chains *chains, const struct chain_link *link)
 {
     struct chain_link **at = bucket_of(chains, link->hash);
     while (*at != link) {
         at = &(*at)->next;
     }
-    *at = link->next;
+    return at;
+}
+
+void chains_remove(uint64_t *bytes, struct chains *chains, struct chain_link *link)
+{
+    *chains_pointer_to(chains, link) = link->next;
     struct chain_link *last = *bucket_at(chains, chains->buckets.count - 1);
     room_pop(bytes, &chains->buckets, sizeof(struct chain_link *));
     spread(chains, last);

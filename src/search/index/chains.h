@@ -20,5 +20,7 @@ struct chains {
 
 /* The chain that has all items with this hash, among others. */
 struct chain_link *chains_find(const struct chains *chains, uint32_t hash);
+/* The pointer that leads to a link, for who moves its item. */
+struct chain_link **chains_pointer_to(const struct chains *chains, const struct chain_link *link);
 void chains_add(uint64_t *bytes, struct chains *chains, struct chain_link *link);
 void chains_remove(uint64_t *bytes, struct chains *chains, struct chain_link *link);

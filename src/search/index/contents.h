@@ -104,6 +104,9 @@ struct search_index {
     uint32_t worked_field; /* graphs take turns in index_work */
     struct index_draft draft;
     struct buffer failure, failure_key;
+    /* Where index_defrag goes on. */
+    uint32_t defrag_part;
+    uint64_t defrag_rank;
 };
 
 static inline struct index_slot *index_slot(const struct search_index *index, uint32_t id)

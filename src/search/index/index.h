@@ -14,6 +14,7 @@
 
 #include "search/index/record.h"
 
+struct mover;
 struct search_index;
 
 /* A set of partitions.  A NULL pointer to one means all. */
@@ -57,8 +58,12 @@ bool index_has_work(const struct search_index *index);
 /* Removes one ended document, or links one vector.  This is a write, too. */
 void index_work(struct search_index *index, struct pace *pace);
 
+/* A step of a pass that offers all blocks to the mover (base/mover.h), whose reach it sets.  It is
+ * no write, and may be called during any pause.  True: the pass is over. */
+bool index_defrag(struct search_index *index, struct mover *mover);
+
 /* Finds a hash of which a field has expired since it was put.  It has to be put again or removed
- * before a query at now_ms.  The key is valid until the next write begins. */
+ * before a query at now_ms.  The key is valid until the next write or index_defrag. */
 MUST_USE bool index_find_stale(const struct search_index *index, uint64_t now_ms,
                                struct slice *out_key, uint32_t *out_partition);
 

@@ -114,6 +114,22 @@ static void remove_block(uint64_t *bytes, struct postings *postings, uint32_t at
         room_resize(bytes, postings->blocks, (left + 1) * sizeof(*block), left * sizeof(*block));
 }
 
+bool postings_defrag(struct postings *postings, struct mover *mover, uint32_t *at)
+{
+    if (*at == 0 && postings->block_count > 0) {
+        postings->blocks =
+            room_offer(mover, postings->blocks, postings->block_count * sizeof(*postings->blocks));
+    }
+    while (*at < postings->block_count) {
+        struct postings_block *block = &postings->blocks[(*at)++];
+        block->items = room_offer(mover, block->items, block->count * sizeof(*block->items));
+        if (!mover_goes_on(mover)) {
+            break;
+        }
+    }
+    return *at >= postings->block_count;
+}
+
 void postings_add(uint64_t *bytes, struct postings *postings, uint32_t id, uint32_t frequency)
 {
     ASSERT(id < POSTING_END && frequency > 0);

@@ -7,6 +7,8 @@
  */
 #pragma once
 
+#include "base/mover.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -32,6 +34,9 @@ void postings_add(uint64_t *bytes, struct postings *postings, uint32_t id, uint3
 bool postings_remove(uint64_t *bytes, struct postings *postings, uint32_t id);
 /* Frees the last block.  False: there was none. */
 bool postings_free_step(uint64_t *bytes, struct postings *postings);
+
+/* Offers the blocks from *at on, and advances that.  True: all are done. */
+bool postings_defrag(struct postings *postings, struct mover *mover, uint32_t *at);
 
 /* What is left of a block.  Valid until the postings change.  Zeroed: before the first. */
 struct postings_cursor {

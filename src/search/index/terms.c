@@ -7,6 +7,7 @@
 #include "base/hash.h"
 #include "base/text.h"
 #include "search/index/words.h"
+#include "storage/kv/kv_entry.h"
 
 #include <libstemmer.h>
 
@@ -268,4 +269,68 @@ bool terms_free_step(struct terms *terms)
     }
     room_pop(bytes, &terms->by_id, sizeof(struct term *));
     return true;
+}
+
+/* ── moving ──────────────────────────────────────────────────────────────────────────────────── */
+
+static void visit_stem(struct terms *terms, struct mover *mover, struct stem *stem)
+{
+    if (stem->by_partition != NULL) {
+        stem->by_partition =
+            room_offer(mover, stem->by_partition, terms->partition_count * sizeof(uint32_t));
+    }
+    size_t size = kv_size_class(sizeof(*stem) + stem->size);
+    if (!mover_wants(mover, stem, size, /* is_shared= */ false)) {
+        return;
+    }
+    struct chain_link **in_chain = chains_pointer_to(&terms->stems, &stem->link);
+    stem = mover_move(mover, stem, size);
+    *in_chain = &stem->link;
+    stem->terms->previous = &stem->terms;
+    for (struct term *term = stem->terms; term != NULL; term = term->sibling) {
+        term->stem = stem;
+    }
+}
+
+/* A stem is visited with the first of its terms. */
+static void visit_term(struct terms *terms, struct mover *mover, struct term *term)
+{
+    if (term->stem != NULL && term->stem->terms == term) {
+        visit_stem(terms, mover, term->stem);
+    }
+    size_t size = kv_size_class(offsetof(struct term, text) + term->size);
+    if (!mover_wants(mover, term, size, /* is_shared= */ false)) {
+        return;
+    }
+    struct chain_link **in_chain = chains_pointer_to(&terms->by_text, &term->link);
+    term = mover_move(mover, term, size);
+    *in_chain = &term->link;
+    *place_of(terms, term->link.id) = term;
+    if (term->stem != NULL) {
+        *term->previous = term;
+    }
+    if (term->sibling != NULL) {
+        term->sibling->previous = &term->sibling;
+    }
+}
+
+/* The rank is the id of a term, above the number of a block of its postings. */
+bool terms_defrag(struct terms *terms, struct mover *mover, uint64_t *rank)
+{
+    uint32_t id = (uint32_t)(*rank >> 32);
+    uint32_t block = (uint32_t)*rank;
+    uint64_t moved = mover->moved;
+    for (; id < terms->by_id.count && mover_goes_on(mover); id++, block = 0) {
+        struct term *term = terms_at(terms, id);
+        if (term == NULL) {
+            mover->seen += 1;
+        } else if (postings_defrag(&term->postings, mover, &block)) {
+            visit_term(terms, mover, term);
+        } else {
+            break;
+        }
+    }
+    terms->edits += mover->moved - moved;
+    *rank = (uint64_t)id << 32 | block;
+    return id >= terms->by_id.count;
 }

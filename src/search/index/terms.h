@@ -68,6 +68,9 @@ void terms_init(struct terms *terms, const struct search_schema *schema, struct 
 /* Frees a term or a part of one.  False: nothing is left but the heap's trash. */
 bool terms_free_step(struct terms *terms);
 
+/* Offers terms, stems and postings from *rank on, and advances that.  True: all are done. */
+bool terms_defrag(struct terms *terms, struct mover *mover, uint64_t *rank);
+
 static inline struct term *terms_at(const struct terms *terms, uint32_t id)
 {
     return *(struct term **)room_at(&terms->by_id, id, sizeof(struct term *));

@@ -170,6 +170,30 @@ void vertex_free(struct vectors *vectors, uint32_t number)
     vectors->tombstones--;
 }
 
+bool vectors_defrag(struct vectors *vectors, struct mover *mover, uint64_t *rank)
+{
+    while (*rank < vectors->last_vertex && mover_goes_on(mover)) {
+        *rank += 1;
+        struct vertex *vertex = vertex_at(vectors, (uint32_t)*rank);
+        if (vertex->numbers == NULL) {
+            mover->seen += 1;
+            continue;
+        }
+        vertex->numbers =
+            mover_offer(mover, vertex->numbers, vectors->space.size_bytes, /* is_shared= */ false);
+        if (vertex->links != NULL) {
+            vertex->links = mover_offer(mover, vertex->links, links_bytes(vectors, vertex),
+                                        /* is_shared= */ false);
+        }
+        if (vertex->owner_shift > 0) {
+            vertex->owners =
+                mover_offer(mover, vertex->owners, sizeof(vertex->owner) << vertex->owner_shift,
+                            /* is_shared= */ false);
+        }
+    }
+    return *rank >= vectors->last_vertex;
+}
+
 static void resize_owners(struct vectors *vectors, struct vertex *vertex, int shift)
 {
     struct vertex old = *vertex;

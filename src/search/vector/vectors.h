@@ -35,12 +35,16 @@ struct vectors_options {
     uint64_t seed;
 };
 
+struct mover;
 struct vectors;
 
 struct vectors *vectors_new(const struct vectors_options *options);
 /* Frees about a millisecond's worth.  True: all is freed.  Nothing else may be called between. */
 bool vectors_free_step(struct vectors *vectors);
 size_t vectors_bytes(const struct vectors *vectors);
+/* Offers its blocks (base/mover.h) from *rank on, and advances that.  None may move while a call is
+ * paused.  True: all are done. */
+bool vectors_defrag(struct vectors *vectors, struct mover *mover, uint64_t *rank);
 
 /* Whether it has the right size and only finite numbers.  The calls below take no others. */
 bool vectors_is_valid(const struct vectors *vectors, struct slice vector);

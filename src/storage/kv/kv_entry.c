@@ -12,8 +12,6 @@
 #include "storage/kv/kv_stub.h"
 #include "storage/values/items_large.h"
 
-enum { MOVED_BYTES_MAX = 14336 }; /* larger ones have pages of their own */
-
 _Static_assert(KV_INLINE_VALUE_MAX <= UINT16_MAX, "inline sizes have at most two bytes");
 _Static_assert(sizeof(void *) == sizeof(uint64_t), "a word holds a pointer");
 
@@ -301,24 +299,14 @@ static void store_u48(char *at, uint64_t value)
 
 /* ── moving ──────────────────────────────────────────────────────────────────────────────────── */
 
-struct kv_entry *kv_entry_move(struct kv_entry *entry)
+size_t kv_entry_own_bytes(const struct kv_entry *entry)
 {
-    return mem_move(entry, kv_size_class(entry_size(entry)));
+    return kv_size_class(entry_size(entry));
 }
 
-void *kv_entry_own_text(const struct kv_entry *entry)
+void kv_entry_set_shared(struct kv_entry *entry, struct kv_shared *shared)
 {
-    struct kv_block *block = kv_entry_block(entry);
-    bool is_own = block != NULL && block->shared.refs == 1;
-    return is_own && kv_block_memory(block->size) <= MOVED_BYTES_MAX ? block : NULL;
-}
-
-void kv_entry_move_text(struct kv_entry *entry)
-{
-    struct kv_block *block = entry_block(entry);
-    ASSERT(block->shared.refs == 1);
-    block = mem_move(block, kv_block_memory(block->size));
-    store_u64((char *)(uintptr_t)entry_value_at(entry), (uint64_t)(uintptr_t)block);
+    store_u64((char *)(uintptr_t)entry_value_at(entry), (uint64_t)(uintptr_t)shared);
 }
 
 /* ── blocks ──────────────────────────────────────────────────────────────────────────────────── */
@@ -397,7 +385,7 @@ void kv_entry_set_large(struct kv_entry *entry, struct items_large *large)
     struct kv_shared *old = entry_shared(entry);
     ASSERT(old->refs > 1 && large->shared.refs == 1);
     old->refs -= 1;
-    store_u64((char *)(uintptr_t)entry_value_at(entry), (uint64_t)(uintptr_t)&large->shared);
+    kv_entry_set_shared(entry, &large->shared);
 }
 
 /* Size of inline text. */

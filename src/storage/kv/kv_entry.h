@@ -283,12 +283,10 @@ MUST_USE bool kv_entry_overwrite(struct kv_entry *entry, const struct kv_entry_p
 /* It has no stamp then. */
 void kv_entry_set_version(struct kv_entry *entry, uint64_t version);
 
-/* The same entry in another place; the old one is freed.  Nobody else may know it. */
-struct kv_entry *kv_entry_move(struct kv_entry *entry);
-/* The memory of its long text, if no other entry shares it and it is not so large that it has pages
- * of its own; or NULL.  kv_entry_move_text moves that. */
-void *kv_entry_own_text(const struct kv_entry *entry);
-void kv_entry_move_text(struct kv_entry *entry);
+/* What is allocated for the entry itself, without a long text or a large value. */
+size_t kv_entry_own_bytes(const struct kv_entry *entry);
+/* Its long text or its large value has moved there. */
+void kv_entry_set_shared(struct kv_entry *entry, struct kv_shared *shared);
 
 size_t kv_entry_value_size(const struct kv_entry *entry); /* of its text, or of all members */
 /* Puts another one in the place of an entry's large collection, which was its alone. */

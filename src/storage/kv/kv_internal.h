@@ -4,7 +4,7 @@
  *   kv_store.c    finding, putting, deleting, clearing, scanning
  *   kv_items.c    collections
  *   kv_text.c     texts that change in part
- *   kv_defrag.c   moving entries to other memory
+ *   kv_defrag.c   moving entries and values to other memory
  *   kv_evict.c    which entries of a cache go
  *   kv_idle.c     for how long they were not used
  *   kv_database.c what belongs to which database
@@ -89,6 +89,7 @@ struct kv {
     bool is_wheel_ahead;      /* the clock was set back: `wheel` finds what is due too late */
     uint32_t unsettled_ticks; /* they wrap around */
     struct change_edit edit;  /* of `edited` */
+    struct kv_pass *pass;     /* owned (kv_defrag.c); NULL unless one is under way */
 };
 
 /* Adds to the sum of the hash's range; to take something out, its negative. */

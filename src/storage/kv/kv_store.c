@@ -15,6 +15,7 @@
 #include "base/database.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "storage/kv/kv_defrag.h"
 #include "storage/kv/kv_internal.h"
 #include "storage/kv/kv_stub.h"
 #include "storage/values/items_large.h"
@@ -70,6 +71,7 @@ void kv_free(struct kv *kv)
         return;
     }
     ASSERT(!kv_is_shown(kv));
+    kv_defrag_end(kv);
     table_give_up(kv);
     while (kv_reclaim(kv, UINT32_MAX)) {
     }

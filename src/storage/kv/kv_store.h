@@ -188,11 +188,6 @@ bool kv_reclaim(struct kv *kv, uint32_t budget);
 /* Entries or nodes wait for that; they still count as memory in use. */
 bool kv_has_trash(const struct kv *kv);
 
-/* Moves entries that stand in nearly empty pages to others, so that the machine gets these back.
- * Looks at about `count` of them with hash >= *position, and moves *position on; 0: all were seen.
- * Returns how many have moved. */
-uint32_t kv_defrag(struct kv *kv, uint64_t *position, uint32_t count);
-
 /* ── a cache ─────────────────────────────────────────────────────────────────────────────────── */
 
 /* What may go, and first. */

@@ -135,6 +135,28 @@ void bloom_share(struct bloom *blank, const struct bloom *from)
     blank->memory = from->memory;
 }
 
+bool bloom_defrag(struct items_large *large, struct mover *mover, uint64_t *offset)
+{
+    struct bloom *bloom = bloom_of(large);
+    bool is_shared = large->shared.refs > 1;
+    if (*offset == 0 && bloom->count > 0) {
+        bloom->layers =
+            mover_offer(mover, bloom->layers, bloom->count * sizeof(struct bloom_layer), is_shared);
+    }
+    for (uint32_t i = 0; i < bloom->count; i++) {
+        struct bloom_layer *layer = &bloom->layers[i];
+        uint64_t end = (uint64_t)layer->offset + layer->bitmap.size;
+        if (*offset < end) {
+            uint32_t within = *offset > layer->offset ? (uint32_t)(*offset - layer->offset) : 0;
+            *offset = layer->offset + bitmap_defrag(mover, &layer->bitmap, within, is_shared);
+        }
+        if (*offset < end) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* ── the header ──────────────────────────────────────────────────────────────────────────────── */
 
 static void put_fixed(struct buffer *out, uint64_t number, size_t size)

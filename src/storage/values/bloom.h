@@ -54,6 +54,8 @@ MUST_USE bool bloom_add_layer(struct bloom *bloom, const struct bloom_shape *sha
 /* Makes it blank. */
 void bloom_clear(struct bloom *bloom);
 void bloom_share(struct bloom *blank, const struct bloom *from);
+/* As value_ops.defrag; the rank is an offset. */
+bool bloom_defrag(struct items_large *large, struct mover *mover, uint64_t *offset);
 
 /* The first chunk of BF.SCANDUMP (docs/internals/FORMAT-DISK.md).  False leaves it blank. */
 void bloom_header_write(const struct bloom *bloom, struct buffer *out);

@@ -234,6 +234,33 @@ uint32_t bitmap_page_offset(const struct bitmap *bitmap, uint32_t rank)
     return number * PAGE_BYTES;
 }
 
+/* A node that moves stays aligned: its size is a multiple of a line, and so is its size class. */
+uint32_t bitmap_defrag(struct mover *mover, struct bitmap *bitmap, uint32_t offset, bool is_shared)
+{
+    uint64_t number = offset / PAGE_BYTES;
+    do {
+        struct bitmap_node **link = &bitmap->root;
+        bool is_below_shared = is_shared;
+        uint64_t pages = 0; /* that the node stands for */
+        for (uint32_t level = bitmap->levels;; level--) {
+            pages = UINT64_C(1) << FANOUT_BITS * level;
+            if (*link != NULL && (*link)->refs == 1 && number % pages == 0) {
+                *link =
+                    mover_offer(mover, *link, node_memory(bitmap->size, level), is_below_shared);
+            } else {
+                mover->seen += *link == NULL || level == 0;
+            }
+            if (*link == NULL || level == 0) {
+                break;
+            }
+            is_below_shared |= (*link)->refs > 1;
+            link = &as_branch(*link)->children[child_of((uint32_t)number, level)];
+        }
+        number += pages - number % pages;
+    } while (number * PAGE_BYTES < bitmap->size && mover_goes_on(mover));
+    return number * PAGE_BYTES < bitmap->size ? (uint32_t)number * PAGE_BYTES : bitmap->size;
+}
+
 /* ── bits ────────────────────────────────────────────────────────────────────────────────────── */
 
 bool bitmap_test(const struct bitmap *bitmap, uint32_t bit)

@@ -9,6 +9,7 @@
  */
 #pragma once
 
+#include "base/mover.h"
 #include "base/prefetch.h"
 #include "storage/btree/tree.h"
 
@@ -30,6 +31,9 @@ struct bitmap bitmap_make(uint32_t size);
 struct bitmap bitmap_share(const struct bitmap *bitmap);
 /* In constant time: the heap frees the nodes in steps. */
 void bitmap_free(struct tree_heap *heap, struct bitmap *bitmap);
+/* Offers the nodes from this offset on that have one parent.  Returns the offset at which to go on,
+ * which is the bitmap's size at the end.  is_shared: the struct bitmap has several owners. */
+uint32_t bitmap_defrag(struct mover *mover, struct bitmap *bitmap, uint32_t offset, bool is_shared);
 /* At most the memory of a bitmap that has all its pages. */
 uint64_t bitmap_memory_max(uint64_t size);
 

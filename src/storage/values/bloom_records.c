@@ -252,6 +252,7 @@ const struct value_ops bloom_value_ops = {
     .share = share,
     .release = release,
     .memory = memory,
+    .defrag = bloom_defrag,
     .digest = digest,
     .digest_units = DIGEST_PAGES,
 };

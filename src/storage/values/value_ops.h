@@ -15,6 +15,7 @@
 #include "storage/kv/kv_store.h"
 
 struct items_lent; /* items_change.h */
+struct mover;      /* base/mover.h */
 
 struct value_ops {
     /* Of 1 to ITEMS_SMALL_BYTES_MAX untrusted bytes.  NULL: the type is never packed. */
@@ -51,6 +52,9 @@ struct value_ops {
     void (*share)(struct items_large *blank, const struct items_large *from); /* copy on write */
     void (*release)(struct items_large *large); /* it may leave tree_litter */
     uint64_t (*memory)(const struct items_large *large);
+    /* Offers its blocks from *rank on, which is 0 at first, and advances that.  True: all are done.
+     * The value may change between two calls. */
+    bool (*defrag)(struct items_large *large, struct mover *mover, uint64_t *rank);
     /* Of at most about 1 MiB, which `salt` picks.  Adds the KiB that it has read to *cost. */
     uint64_t (*digest)(const struct items_large *large, uint64_t salt, uint32_t *cost);
     uint32_t digest_units; /* up to so many it reads all, whatever the salt */

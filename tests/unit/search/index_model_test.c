@@ -3,6 +3,7 @@
  * and they run in the pauses of its writes.
  */
 #include "base/list.h"
+#include "base/mover.h"
 #include "base/order.h"
 #include "index_model.h"
 #include "search/index/compile.h"
@@ -382,6 +383,48 @@ TEST(enough_keys_for_blocks_and_trees)
     for (uint32_t seed = 0; seed < test_rounds(1); seed++) {
         live(seed, 2500, 200);
     }
+}
+
+/* A whole pass in small steps.  Returns how many blocks have moved. */
+static uint64_t defragment(struct world *world)
+{
+    struct mover mover = { 0 };
+    do {
+        mover.seen_max = mover.seen + 1 + draw(&world->prng, 8);
+    } while (!index_defrag(world->fixture.index, &mover));
+    return mover.moved;
+}
+
+TEST(blocks_move_when_most_documents_are_gone_but_not_under_a_run)
+{
+    enum { KEY_COUNT = 2500 };
+    struct world world = {
+        .fixture = fixture_new(MODEL_DEFINITION),
+        .documents = mem_zalloc(KEY_COUNT * sizeof(*world.documents)),
+        .key_count = KEY_COUNT,
+        .patience = 1000 + 8 * KEY_COUNT,
+    };
+    prng_init(&world.prng, 1);
+    for (uint32_t key = 0; key < KEY_COUNT; key++) {
+        write_key(&world, key, NULL);
+    }
+    for (uint32_t partition = 1; partition < FIXTURE_PARTITIONS; partition++) {
+        drop_partition(&world, partition);
+    }
+    struct trial *trial = begin_trial(&world, /* may_write= */ false);
+    CHECK_EQ(defragment(&world), 0);
+    finish_trial(trial);
+    uint64_t bytes = index_bytes(world.fixture.index);
+    CHECK(defragment(&world) > KEY_COUNT / FIXTURE_PARTITIONS / 2 ||
+          strncmp(mem_allocator_name(), "jemalloc", 8) != 0);
+    CHECK_EQ(index_bytes(world.fixture.index), bytes);
+    for (uint32_t round = 0; round < 100; round++) {
+        finish_trial(begin_trial(&world, /* may_write= */ true));
+        write_key(&world, draw(&world.prng, KEY_COUNT), NULL);
+        (void)defragment(&world);
+    }
+    fixture_free(&world.fixture);
+    mem_free(world.documents);
 }
 
 static void cancel(struct pace *pace)

@@ -1,0 +1,85 @@
+/*
+ * defrag.c — the blocks of an index move out of nearly empty pages; see index.h.
+ */
+#include "search/index/contents.h"
+#include "storage/btree/tree_defrag.h"
+#include "storage/kv/kv_entry.h"
+
+/* The parts of an index, in the order in which they are visited.  Each field is one more. */
+enum {
+    PART_DOCUMENTS,
+    PART_TERMS,
+    PART_SORTED_TERMS,
+    PART_EXPIRING,
+    PART_GOING_STALE,
+    PART_FIELDS
+};
+
+static void visit_document(struct search_index *index, struct mover *mover, struct index_slot *slot)
+{
+    struct index_document *document = slot->document;
+    if (document == NULL || slot->has_ended) {
+        mover->seen += 1;
+        return;
+    }
+    size_t size = kv_size_class(sizeof(*document) + document->ends[DOCUMENT_PARTS - 1]);
+    if (mover_wants(mover, document, size, /* is_shared= */ false)) {
+        struct chain_link **in_chain = chains_pointer_to(&index->keys, &document->link);
+        document = mover_move(mover, document, size);
+        *in_chain = &document->link;
+        document->node.previous->next = document->node.next->previous = &document->node;
+        slot->document = document;
+    }
+}
+
+/* Each of these goes on at *rank, and returns whether its part is done. */
+
+static bool visit_documents(struct search_index *index, struct mover *mover, uint64_t *rank)
+{
+    for (; *rank < index->slots.count && mover_goes_on(mover); ++*rank) {
+        visit_document(index, mover, index_slot(index, (uint32_t)*rank));
+    }
+    return *rank >= index->slots.count;
+}
+
+static bool visit_tree(struct tree *tree, struct mover *mover, uint64_t *rank)
+{
+    *rank = tree_defrag(mover, /* forwards= */ NULL, tree, *rank, /* is_shared= */ false);
+    return *rank == tree_count(tree);
+}
+
+static bool visit_part(struct search_index *index, struct mover *mover, uint64_t *rank)
+{
+    switch (index->defrag_part) {
+    case PART_DOCUMENTS:
+        return visit_documents(index, mover, rank);
+    case PART_TERMS:
+        return terms_defrag(&index->terms, mover, rank);
+    case PART_SORTED_TERMS:
+        return visit_tree(&index->terms.sorted, mover, rank);
+    case PART_EXPIRING:
+        return visit_tree(&index->expiring, mover, rank);
+    case PART_GOING_STALE:
+        return visit_tree(&index->going_stale, mover, rank);
+    default:
+        break;
+    }
+    struct index_field *field = &index->fields[index->defrag_part - PART_FIELDS];
+    return field->vectors != NULL ? vectors_defrag(field->vectors, mover, rank)
+                                  : visit_tree(&field->sorted, mover, rank);
+}
+
+bool index_defrag(struct search_index *index, struct mover *mover)
+{
+    /* A paused write or run may point anywhere, and any other paused call into a shared tree. */
+    bool is_in_use = index->is_writing || !list_is_empty(&index->views);
+    mover->reach = is_in_use ? MOVE_NOTHING : MOVE_UNSHARED;
+    for (; index->defrag_part < PART_FIELDS + index->schema->field_count; index->defrag_part++) {
+        if (!mover_goes_on(mover) || !visit_part(index, mover, &index->defrag_rank)) {
+            return false;
+        }
+        index->defrag_rank = 0;
+    }
+    index->defrag_part = 0;
+    return true;
+}

@@ -1,0 +1,143 @@
+/*
+ * tree_defrag.c — see tree_defrag.h.
+ */
+#include "storage/btree/tree_defrag.h"
+
+#include "base/assert.h"
+#include "base/endian.h"
+#include "base/list.h"
+#include "base/mem.h"
+#include "storage/btree/tree_inner.h"
+
+static const struct slice no_key = { "", 0 };
+
+/* ── shared leaves ───────────────────────────────────────────────────────────────────────────── */
+
+static void leaf_drop(struct tree_heap *heap, uint64_t address)
+{
+    tree_free(heap, &(struct tree){ .root = (struct tree_node *)(uintptr_t)address });
+}
+
+/* Removes a row of a table, and gives up its two shares. */
+static void forward_remove(struct tree_heap *heap, struct tree *table, const struct tree_item *row)
+{
+    leaf_drop(heap, row->order);
+    leaf_drop(heap, load_u64(row->value.data));
+    (void)tree_delete(heap, table, row->order, no_key);
+}
+
+/* The parent's share of the leaf becomes the table's. */
+static struct tree_node *forward_add(struct tree_forwards *forwards, struct tree_node *leaf)
+{
+    struct tree_node *copy = mem_copy_densely(leaf, leaf->size);
+    uint64_t address = (uintptr_t)copy;
+    struct tree_item row = { (uintptr_t)leaf, no_key, slice_make(&address, sizeof(address)) };
+    copy->refs = 2;
+    tree_heap_count(forwards->heap, leaf->size);
+    forwards->room_bytes -= leaf->size;
+    (void)tree_put(forwards->heap, &forwards->table, &row);
+    return copy;
+}
+
+/* Takes over a share of the leaf, and returns one of its latest copy, or else of itself. */
+static struct tree_node *forward_follow(struct tree_forwards *forwards, struct tree_node *leaf)
+{
+    struct tree_item row;
+    while (tree_find(&forwards->table, (uintptr_t)leaf, no_key, &row)) {
+        struct tree_node *copy = (struct tree_node *)(uintptr_t)load_u64(row.value.data);
+        tree_node_ref(copy);
+        if (--leaf->refs == 1) {
+            forward_remove(forwards->heap, &forwards->table, &row);
+        }
+        leaf = copy;
+    }
+    return leaf;
+}
+
+/* The same, and makes a copy if the leaf has none and should move. */
+static struct tree_node *forward(struct mover *mover, struct tree_forwards *forwards,
+                                 struct tree_node *leaf)
+{
+    struct tree_node *copy = mover->reach == MOVE_ALL ? forward_follow(forwards, leaf) : leaf;
+    if (copy != leaf) {
+        mover->seen += 1;
+        mover->moved += 1;
+        return copy;
+    }
+    if (!mover_wants(mover, leaf, leaf->size, /* is_shared= */ true)) {
+        return leaf;
+    }
+    if (leaf->size > forwards->room_bytes) {
+        mover->held += 1;
+        return leaf;
+    }
+    mover->moved += 1;
+    return forward_add(forwards, leaf);
+}
+
+/* A table that is no longer needed. */
+struct old_table {
+    struct tree_litter litter;
+    struct tree table;
+};
+
+static void old_table_free_step(struct tree_litter *litter, struct tree_heap *heap)
+{
+    struct old_table *old = OWNER_OF(litter, struct old_table, litter);
+    struct tree_item row;
+    if (!tree_at(&old->table, 0, &row)) {
+        mem_free(old);
+        return;
+    }
+    forward_remove(heap, &old->table, &row);
+    litter->next = heap->litter;
+    heap->litter = litter;
+}
+
+void tree_forwards_clear(struct tree_forwards *forwards)
+{
+    if (forwards->table.root != NULL) {
+        struct old_table *old = mem_alloc(sizeof(*old));
+        *old =
+            (struct old_table){ { forwards->heap->litter, old_table_free_step }, forwards->table };
+        forwards->heap->litter = &old->litter;
+        forwards->table.root = NULL;
+    }
+}
+
+/* ── the walk ────────────────────────────────────────────────────────────────────────────────── */
+
+/* Offers the node, and what is below it from this rank on.  Returns the rank at which to go on. */
+static uint64_t visit(struct mover *mover, struct tree_forwards *forwards, struct tree_node **link,
+                      uint64_t rank, bool is_shared)
+{
+    struct tree_node *node = *link;
+    ASSERT(node->refs > 0);
+    bool is_new = rank == 0 || node->level == 0; /* else an earlier step has offered it */
+    if (is_new && node->refs == 1) {
+        node = mover_offer(mover, node, node->size, is_shared);
+    } else if (node->level == 0) {
+        node = forward(mover, forwards, node);
+    }
+    *link = node;
+    if (node->level == 0) {
+        return node->count;
+    }
+    struct tree_inner *inner = (struct tree_inner *)node;
+    uint64_t within = rank;
+    uint32_t at = tree_inner_seek(inner, &within, /* before= */ 0);
+    rank -= within;
+    do {
+        rank +=
+            visit(mover, forwards, &inner->branches[at].node, within, is_shared || node->refs > 1);
+        within = 0;
+    } while (++at < node->count && mover_goes_on(mover));
+    return rank;
+}
+
+uint64_t tree_defrag(struct mover *mover, struct tree_forwards *forwards, struct tree *tree,
+                     uint64_t rank, bool is_shared)
+{
+    uint64_t count = tree_count(tree);
+    return rank < count ? visit(mover, forwards, &tree->root, rank, is_shared) : count;
+}
