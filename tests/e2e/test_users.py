@@ -355,6 +355,18 @@ class Lone(harness.TestCase):
             self.assertEqual([is_error(reply) for reply in replies[1::2]], [True] * 7 + [False])
             self.assertIn(b"acl_access_denied_auth:7\r", server.command("INFO", "stats"))
 
+    def test_a_repeated_wrong_password_is_no_guessing(self):
+        with harness.Server(*SMALL) as server, wire.Client(server.port) as client:
+            server.command("ACL", "SETUSER", "ann", "on", ">right", "+@all")
+            for _ in range(4):
+                self.assertTrue(is_error(client.call("AUTH", "ann", "old")))
+                self.assertTrue(is_error(client.call("HELLO", 2, "AUTH", "ann", "older")))
+            self.assertIn(b"acl_access_denied_auth:8\r", server.command("INFO", "stats"))
+            # A transaction refuses a login that would have to wait.
+            self.assertEqual(client.call("EXEC", 3, "AUTH", "ann", "right"), [b"OK"])
+            server.command("ACL", "SETUSER", "ann", ">old")
+            self.assertEqual(client.call("AUTH", "ann", "old"), b"OK")
+
     def test_a_way_back_in(self):
         with harness.Server(*SMALL) as server:
             server.command("ACL", "SETUSER", "ann", "on", ">kept")

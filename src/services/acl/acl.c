@@ -211,9 +211,13 @@ bool acl_log_in(struct host *host, struct conn *conn, struct slice name, struct 
     const struct acl_user *user = acl_users_find(&host->acl->users, name);
     bool is_in = user != NULL && password_is_right(host->acl, user, given) &&
                  acl_log_in_named(host, conn, name);
-    acl_logins_note(&host->acl->logins, conn_info(conn)->address, name, is_in, now_ms);
-    if (!is_in) {
+    const char *address = conn_info(conn)->address;
+    if (is_in) {
+        acl_logins_note_right(&host->acl->logins, address, name, now_ms);
+    } else {
         struct acl_denial denial = { .reason = ACL_DENIED_AUTH, .object = slice_from("AUTH") };
+        acl_logins_note_wrong(&host->acl->logins, address, name, slice_make(given, sizeof(given)),
+                              now_ms);
         host->acl->auth_failures++;
         audit_login_refused(host, conn, name, "password");
         acl_denials_note(&host->acl->denials, &denial, name, conn, now_ms);

@@ -37,16 +37,41 @@ static uint32_t place_of(const struct acl_logins *logins, uint64_t source, uint6
     return least;
 }
 
-void acl_logins_note(struct acl_logins *logins, const char *address, struct slice name,
-                     bool is_right, uint64_t now_ms)
+void acl_logins_note_right(struct acl_logins *logins, const char *address, struct slice name,
+                           uint64_t now_ms)
 {
     uint64_t source = source_of(address, name);
     struct acl_failures *failures = &logins->items[place_of(logins, source, now_ms)];
-    uint32_t count = failures->source == source ? count_of(failures, now_ms) : 0;
-    if (!is_right) {
-        *failures = (struct acl_failures){ source, now_ms, count + (count < UINT32_MAX) };
-    } else if (count > 0) {
+    if (failures->source == source) {
         failures->count = 0;
+    }
+}
+
+/* Puts the password first, and returns whether it was remembered. */
+static bool password_remember(struct acl_failures *failures, uint64_t password)
+{
+    uint32_t at = 0;
+    while (at < ACL_WRONG_PASSWORDS_MAX - 1 && failures->passwords[at] != password) {
+        at++;
+    }
+    bool is_known = failures->passwords[at] == password;
+    memmove(&failures->passwords[1], &failures->passwords[0], at * sizeof(password));
+    failures->passwords[0] = password;
+    return is_known;
+}
+
+void acl_logins_note_wrong(struct acl_logins *logins, const char *address, struct slice name,
+                           struct slice digest, uint64_t now_ms)
+{
+    uint64_t source = source_of(address, name);
+    struct acl_failures *failures = &logins->items[place_of(logins, source, now_ms)];
+    if (failures->source != source) {
+        *failures = (struct acl_failures){ .source = source };
+    }
+    if (!password_remember(failures, hash_key(digest, source))) {
+        uint32_t count = count_of(failures, now_ms);
+        failures->count = count + (count < UINT32_MAX);
+        failures->last_ms = now_ms;
     }
 }
 
