@@ -8,6 +8,14 @@
  *   dialed:    DIALING ─────> HANDSHAKE ─┬─> ENCRYPTED
  *                                        └─> PLAIN             (optional: connects again)
  *
+ * A client's handshake takes steps, and a turn has time for few of them.  In a storm of clients
+ * that give up and dial again, serving them in order would sign for each just before it leaves.
+ *
+ *   - Handshakes that the node has answered go first, because their signature is paid for.
+ *   - A client that has left gets no signature.
+ *   - While the queue of hellos is long, the newest are served, whose clients will wait longest.
+ *   - Still, each turn serves a hello, and some of those are the oldest, so nobody starves.
+ *
  * The end of a connection is never handed out in the turn in which it was found, because bytes may
  * have come with it, and a socket gets one IO_EVENT_RECV a turn.
  */
@@ -17,6 +25,7 @@
 #include "base/buffer.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/order.h"
 #include "io/io_pass.h"
 #include "io/log.h"
 #include "tls/tls_context.h"
@@ -24,14 +33,24 @@
 
 #include <errno.h>
 
-enum { NS_PER_MS = 1000000, COMPLAINT_MS = 1000 };
+enum {
+    NS_PER_MS = 1000000,
+    COMPLAINT_MS = 1000,
+    BACKLOG_MS = 100, /* The queue of hellos is long if its oldest has waited for this time. */
+    OLDEST_EVERY = 4, /* Of so many hellos that are served, one is always the oldest. */
+};
+
+static const char error_late[] = "no handshake in time";
+static const char error_left[] = "the other side has closed the connection during the handshake";
 
 enum state { STATE_PLAIN, STATE_UNDECIDED, STATE_DIALING, STATE_HANDSHAKE, STATE_ENCRYPTED };
 
 enum list {
     LIST_ALL,
     LIST_HANDSHAKES, /* the oldest first */
-    LIST_QUEUED,     /* have `stash`, and wait for a turn with time for it */
+    LIST_AWAITED,    /* the same, by `awaited_ns` */
+    LIST_HELLOS,     /* have `stash`, and wait for a turn with time for it */
+    LIST_ANSWERED,   /* likewise, but they have been sent a part of their handshake */
     LIST_ENDED,      /* their end is to be handed out */
     LISTS,
 };
@@ -46,11 +65,13 @@ struct io_socket {
     bool is_paused;
     bool wants_ready;  /* a short send: SEND_READY is owed */
     bool owes_connect; /* dialed, and its owner has not heard how that went */
+    bool is_answered;  /* it has been sent something */
     bool has_ended;
     bool owes_end; /* with `end`, not before the turn after `end_turn` */
     int64_t end;
     uint64_t end_turn;
     uint64_t begun_ns;   /* its handshake */
+    uint64_t awaited_ns; /* since then it is the other side that delays the handshake */
     const char *failure; /* static, or the stream's; NULL: none */
     struct buffer stash; /* received, and not looked at yet */
     struct buffer host;  /* that was dialed, with its NUL */
@@ -75,6 +96,7 @@ struct io_tls {
     struct buffer plain; /* of the IO_EVENT_RECV that was handed out last */
     uint64_t turn;
     uint32_t steps_left; /* of handshakes, in this turn */
+    uint32_t hellos_served;
     uint64_t complaint_ns, complaints_left_out;
 };
 
@@ -128,12 +150,36 @@ static void socket_steer(struct io_socket *socket)
     } else {
         io_recv_resume(socket->tls->io.inner, socket->inner);
     }
-    (has_stash && !socket->is_paused ? list_add : list_remove)(socket, LIST_QUEUED);
+    bool is_queued = has_stash && !socket->is_paused;
+    (is_queued && !socket->is_answered ? list_add : list_remove)(socket, LIST_HELLOS);
+    (is_queued && socket->is_answered ? list_add : list_remove)(socket, LIST_ANSWERED);
     bool is_due = socket->owes_end && (!socket->is_paused || socket->owes_connect);
     (is_due ? list_add : list_remove)(socket, LIST_ENDED);
 }
 
 /* ── handshakes ──────────────────────────────────────────────────────────────────────────────── */
+
+static void handshake_await(struct io_socket *socket, uint64_t now_ns)
+{
+    socket->awaited_ns = now_ns;
+    list_remove(socket, LIST_AWAITED);
+    list_add(socket, LIST_AWAITED);
+}
+
+static void handshake_time(struct io_socket *socket)
+{
+    if (!socket->links[LIST_HANDSHAKES].is_listed) {
+        socket->begun_ns = io_clock_ns(socket->tls->io.inner);
+        list_add(socket, LIST_HANDSHAKES);
+        handshake_await(socket, socket->begun_ns);
+    }
+}
+
+static void handshake_end(struct io_socket *socket)
+{
+    list_remove(socket, LIST_HANDSHAKES);
+    list_remove(socket, LIST_AWAITED);
+}
 
 /* At most a line a second: anybody can cause one. */
 static void complain(struct io_socket *socket)
@@ -160,7 +206,7 @@ static void socket_end(struct io_socket *socket, int64_t result)
     socket->end = result;
     socket->end_turn = socket->tls->turn;
     buffer_free(&socket->stash);
-    list_remove(socket, LIST_HANDSHAKES);
+    handshake_end(socket);
     socket_steer(socket);
 }
 
@@ -175,15 +221,30 @@ static void socket_fail(struct io_socket *socket, const char *why)
 static int64_t wire_send(void *owner, struct slice bytes)
 {
     struct io_socket *socket = owner;
-    return io_send(socket->tls->io.inner, socket->inner, bytes);
+    struct io *inner = socket->tls->io.inner;
+    if (UNLIKELY(!socket->is_answered) && socket->links[LIST_AWAITED].is_listed) {
+        handshake_await(socket, io_clock_ns(inner)); /* Its time in the queue was not its fault. */
+    }
+    socket->is_answered = true;
+    return io_send(inner, socket->inner, bytes);
 }
 
-static void handshake_time(struct io_socket *socket)
+/* In a crowd, this ends those that keep the node waiting.  Returns when it is due again. */
+static uint64_t crowd_expire(struct io_tls *tls, uint64_t now_ns)
 {
-    if (!socket->links[LIST_HANDSHAKES].is_listed) {
-        socket->begun_ns = io_clock_ns(socket->tls->io.inner);
-        list_add(socket, LIST_HANDSHAKES);
+    while (tls->lists[LIST_AWAITED].count > TLS_HANDSHAKES_MANY) {
+        struct io_socket *oldest = tls->lists[LIST_AWAITED].first;
+        uint64_t due_ns = oldest->awaited_ns + (uint64_t)TLS_HANDSHAKE_CROWDED_MS * NS_PER_MS;
+        if (now_ns < due_ns) {
+            return due_ns;
+        }
+        if (oldest->stash.size > 0) {
+            handshake_await(oldest, now_ns);
+        } else {
+            socket_fail(oldest, error_late);
+        }
     }
+    return UINT64_MAX;
 }
 
 /* Ends those that took too long.  Returns when the next one has. */
@@ -192,13 +253,11 @@ static uint64_t handshakes_expire(struct io_tls *tls)
     uint64_t now_ns = io_clock_ns(tls->io.inner);
     struct io_socket *oldest = NULL;
     while ((oldest = tls->lists[LIST_HANDSHAKES].first) != NULL) {
-        bool is_crowded =
-            tls->lists[LIST_HANDSHAKES].count > TLS_HANDSHAKES_MANY && oldest->stash.size == 0;
-        uint64_t limit_ms = is_crowded ? TLS_HANDSHAKE_CROWDED_MS : TLS_HANDSHAKE_MS;
-        if (now_ns < oldest->begun_ns + limit_ms * NS_PER_MS) {
-            return oldest->begun_ns + limit_ms * NS_PER_MS;
+        uint64_t due_ns = oldest->begun_ns + (uint64_t)TLS_HANDSHAKE_MS * NS_PER_MS;
+        if (now_ns < due_ns) {
+            return min_u64(due_ns, crowd_expire(tls, now_ns));
         }
-        socket_fail(oldest, "no handshake in time");
+        socket_fail(oldest, error_late);
     }
     return UINT64_MAX;
 }
@@ -218,7 +277,7 @@ static void dial_plain(struct io_socket *socket)
     socket->stream = NULL;
     socket->inner = again;
     socket->state = STATE_PLAIN;
-    list_remove(socket, LIST_HANDSHAKES);
+    handshake_end(socket);
     socket_steer(socket);
 }
 
@@ -236,7 +295,7 @@ static void decide(struct io_socket *socket, char first)
         socket_fail(socket, "the other side does not speak TLS");
     } else {
         socket->state = STATE_PLAIN;
-        list_remove(socket, LIST_HANDSHAKES);
+        handshake_end(socket);
     }
 }
 
@@ -261,7 +320,7 @@ static bool decrypt(struct io_socket *socket, struct slice bytes, struct io_even
     enum tls_result result = tls_stream_receive(socket->stream, bytes, &tls->plain);
     if (UNLIKELY(socket->state == STATE_HANDSHAKE) && tls_stream_is_established(socket->stream)) {
         socket->state = STATE_ENCRYPTED;
-        list_remove(socket, LIST_HANDSHAKES);
+        handshake_end(socket);
         tls->stats.handshakes++;
         tls->stats.connections++;
     }
@@ -284,18 +343,26 @@ static bool decrypt(struct io_socket *socket, struct slice bytes, struct io_even
     return tls->plain.size > 0 && hand_out(socket, IO_EVENT_RECV, (int64_t)tls->plain.size, out);
 }
 
-/* Links between nodes wait behind no client: there are few of them. */
-static bool must_wait(struct io_socket *socket)
+static bool has_queued(const struct io_tls *tls)
+{
+    return tls->lists[LIST_HELLOS].count + tls->lists[LIST_ANSWERED].count > 0;
+}
+
+/* Takes a step of a client's handshake.  A queued socket is not read, so only the kernel knows
+ * whether its client has left.  Once it is answered, it may send requests and close. */
+static bool handshake_step(struct io_socket *socket, struct slice bytes, struct io_event *out)
 {
     struct io_tls *tls = socket->tls;
-    if (LIKELY(socket->state != STATE_HANDSHAKE) || socket->role == IO_ROLE_NODE) {
-        return false;
-    }
-    if (tls->steps_left == 0 || tls->lists[LIST_QUEUED].count > 0) {
-        return true;
+    if (!socket->is_answered) {
+        struct io_unacked state = io_socket_unacked(tls->io.inner, socket->inner);
+        if (state.is_ended || state.is_broken) {
+            socket_fail(socket, error_left);
+            return false;
+        }
+        tls->hellos_served++;
     }
     tls->steps_left--;
-    return false;
+    return decrypt(socket, bytes, out);
 }
 
 /* Here and below: true when `event` is one for the socket's owner. */
@@ -303,11 +370,11 @@ static bool on_recv(struct io_socket *socket, struct io_event *event)
 {
     if (UNLIKELY(event->result <= 0)) {
         if (socket->state == STATE_HANDSHAKE) {
-            socket_fail(socket, "the other side has closed the connection during the handshake");
+            socket_fail(socket, error_left);
             return false;
         }
         socket->has_ended = true;
-        list_remove(socket, LIST_HANDSHAKES);
+        handshake_end(socket);
         return true;
     }
     struct slice bytes = slice_make(event->data, (size_t)event->result);
@@ -317,12 +384,16 @@ static bool on_recv(struct io_socket *socket, struct io_event *event)
     if (socket->stream == NULL) {
         return socket->state == STATE_PLAIN;
     }
-    if (UNLIKELY(must_wait(socket))) {
-        buffer_append_slice(&socket->stash, bytes);
-        socket_steer(socket);
-        return false;
+    /* Links between nodes wait behind no client: there are few of them. */
+    if (LIKELY(socket->state != STATE_HANDSHAKE) || socket->role == IO_ROLE_NODE) {
+        return decrypt(socket, bytes, event);
     }
-    return decrypt(socket, bytes, event);
+    if (socket->tls->steps_left > 0 && !has_queued(socket->tls)) {
+        return handshake_step(socket, bytes, event);
+    }
+    buffer_append_slice(&socket->stash, bytes);
+    socket_steer(socket);
+    return false;
 }
 
 static bool on_connect(struct io_socket *socket, struct io_event *event)
@@ -403,16 +474,29 @@ static bool ended_next(struct io_tls *tls, struct io_event *out)
     return hand_out(socket, kind, socket->end, out);
 }
 
+/* Returns the handshake that gets the next step, or NULL if none waits. */
+static struct io_socket *queued_choose(const struct io_tls *tls)
+{
+    struct io_socket *answered = tls->lists[LIST_ANSWERED].first;
+    struct io_socket *oldest = tls->lists[LIST_HELLOS].first;
+    if (LIKELY(oldest == NULL) || (answered != NULL && tls->steps_left > 1)) {
+        return answered;
+    }
+    bool is_long =
+        io_clock_ns(tls->io.inner) >= oldest->begun_ns + (uint64_t)BACKLOG_MS * NS_PER_MS;
+    return is_long && tls->hellos_served % OLDEST_EVERY != 0 ? tls->lists[LIST_HELLOS].last
+                                                             : oldest;
+}
+
 /* Behind the events of the inner io: so a socket that is read here was not read in this turn. */
 static bool queued_next(struct io_tls *tls, struct io_event *out)
 {
     struct io_socket *socket = NULL;
-    while (tls->steps_left > 0 && (socket = tls->lists[LIST_QUEUED].first) != NULL) {
+    while (tls->steps_left > 0 && (socket = queued_choose(tls)) != NULL) {
         struct buffer stash = socket->stash;
         socket->stash = (struct buffer){ 0 };
         socket_steer(socket);
-        tls->steps_left--;
-        bool is_event = decrypt(socket, buffer_slice(&stash), out);
+        bool is_event = handshake_step(socket, buffer_slice(&stash), out);
         buffer_free(&stash);
         if (is_event) {
             return true;
@@ -460,7 +544,7 @@ static uint64_t turn_begin(struct io_tls *tls)
         tls->lists[LIST_HANDSHAKES].count > 0 ? handshakes_expire(tls) : UINT64_MAX;
     tls->turn++;
     tls->steps_left = TLS_HANDSHAKE_STEPS_PER_TURN;
-    return tls->lists[LIST_ENDED].count + tls->lists[LIST_QUEUED].count > 0 ? 0 : deadline_ns;
+    return tls->lists[LIST_ENDED].count > 0 || has_queued(tls) ? 0 : deadline_ns;
 }
 
 static void tls_wait(struct io *io, uint64_t deadline_ns)

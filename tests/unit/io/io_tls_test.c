@@ -36,12 +36,14 @@ struct program {
     struct end ends[ENDS_MAX];
     unsigned count, ended;
     uint64_t turn, handshakes_a_turn_max;
+    uint64_t turn_ns; /* Each of its turns takes this long. */
 };
 
 struct world {
     struct sim_world *sim;
     struct program programs[2];
-    char file[32]; /* certificate.h */
+    unsigned ports; /* The listener has so many, and they are dialed in turn. */
+    char file[32];  /* certificate.h */
 };
 
 static void end_send(struct program *program, struct end *end)
@@ -111,7 +113,11 @@ static void run(struct world *world, uint64_t duration_ns)
     io_wake(world->programs[DIALER].io);
     io_wake(world->programs[LISTENER].io);
     while (sim_world_step(world->sim, until_ns, &whose)) {
-        turn(sim_node_owner(whose.node));
+        struct program *program = sim_node_owner(whose.node);
+        turn(program);
+        if (program->turn_ns > 0) {
+            sim_node_pause(whose.node, program->turn_ns);
+        }
     }
 }
 
@@ -134,6 +140,7 @@ static struct world *world_new(uint64_t seed, const struct sim_options *options,
     struct world *world = calloc(1, sizeof(*world));
     CHECK(world != NULL);
     world->sim = sim_world_new(seed, options);
+    world->ports = 1;
     (void)snprintf(world->file, sizeof(world->file), "/tmp/minidb-tls-XXXXXX");
     certificate_write(world->file);
     for (unsigned i = 0; i < 2; i++) {
@@ -177,7 +184,8 @@ static struct end *dial(struct world *world, const char *text)
 {
     struct program *program = &world->programs[DIALER];
     struct end *end = &program->ends[program->count++];
-    CHECK_EQ(io_connect(program->io, "b", PORT, end, &end->socket), 0);
+    uint16_t port = (uint16_t)(PORT + program->count % world->ports);
+    CHECK_EQ(io_connect(program->io, "b", port, end, &end->socket), 0);
     io_socket_role(program->io, end->socket, IO_ROLE_CLIENT);
     buffer_append_text(&end->owed, text);
     return end;
@@ -314,6 +322,116 @@ TEST(a_turn_makes_few_handshakes_and_all_get_theirs)
         CHECK(slice_equal(buffer_slice(&there->ends[i].heard), slice_from("hello")));
     }
     CHECK(there->handshakes_a_turn_max <= TLS_HANDSHAKE_STEPS_PER_TURN);
+    world_free(world);
+}
+
+/* ── storms ──────────────────────────────────────────────────────────────────────────────────── */
+
+enum { SLOW_TURN_MS = 20 }; /* So the listener completes about 100 handshakes a second. */
+
+static struct world *slow_world_new(uint64_t seed)
+{
+    struct sim_options options = sim_options_calm();
+    struct world *world = world_new(seed, &options, IO_TLS_YES, IO_TLS_YES);
+    struct program *there = &world->programs[LISTENER];
+    there->turn_ns = SLOW_TURN_MS * MS;
+    /* A simulated port accepts only one connection a turn. */
+    for (struct io_socket *socket = NULL; world->ports < ENDS_MAX; world->ports++) {
+        CHECK_EQ(io_listen(there->io, "0.0.0.0", (uint16_t)(PORT + world->ports), there, &socket),
+                 0);
+        io_socket_role(there->io, socket, IO_ROLE_CLIENT);
+    }
+    return world;
+}
+
+/* The listener answers whatever it has heard, and a turn passes. */
+static void echo(struct world *world)
+{
+    struct program *there = &world->programs[LISTENER];
+    for (unsigned i = 0; i < there->count; i++) {
+        buffer_append_slice(&there->ends[i].owed, buffer_slice(&there->ends[i].heard));
+        there->ends[i].heard.size = 0;
+    }
+    run(world, SLOW_TURN_MS * MS);
+}
+
+static void give_up(struct world *world, struct end *end)
+{
+    io_close(world->programs[DIALER].io, end->socket);
+    end->is_up = false;
+}
+
+/* Five times as many arrive as can be served within their patience. */
+TEST(a_storm_of_clients_that_give_up_and_dial_again_ends)
+{
+    enum { CLIENTS = 150, PATIENCE_TURNS = 15, TURNS = 110 };
+    struct world *world = slow_world_new(7);
+    struct end *clients[CLIENTS] = { NULL };
+    for (unsigned turn = 0; turn < TURNS; turn++) {
+        for (unsigned i = turn % PATIENCE_TURNS; i < CLIENTS; i += PATIENCE_TURNS) {
+            if (clients[i] != NULL && clients[i]->heard.size == 0) {
+                give_up(world, clients[i]);
+                clients[i] = NULL;
+            }
+            CHECK(world->programs[DIALER].count < ENDS_MAX);
+            clients[i] = clients[i] != NULL ? clients[i] : dial(world, "hello");
+        }
+        echo(world);
+    }
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        CHECK(slice_equal(buffer_slice(&clients[i]->heard), slice_from("hello")));
+    }
+    world_free(world);
+}
+
+TEST(clients_that_have_left_cost_no_turns)
+{
+    enum { COUNT = 60 };
+    struct world *world = slow_world_new(8);
+    struct program *there = &world->programs[LISTENER];
+    for (unsigned i = 0; i < COUNT; i++) {
+        (void)dial(world, "hello");
+    }
+    run(world, 3 * SLOW_TURN_MS * MS);
+    for (unsigned i = 0; i < COUNT; i++) {
+        give_up(world, &world->programs[DIALER].ends[i]);
+    }
+    run(world, 6 * SLOW_TURN_MS * MS);
+    CHECK_EQ(there->ended, COUNT);
+    world_free(world);
+}
+
+TEST(a_patient_client_gets_in_while_newer_ones_keep_coming)
+{
+    enum { BEFORE = 30, EACH_TURN = 6, TURNS = 60 };
+    struct world *world = slow_world_new(9);
+    for (unsigned i = 0; i < BEFORE; i++) {
+        (void)dial(world, "hello");
+    }
+    run(world, SLOW_TURN_MS * MS);
+    struct end *patient = dial(world, "hello");
+    for (unsigned turn = 0; turn < TURNS; turn++) {
+        for (unsigned i = 0; i < EACH_TURN; i++) {
+            (void)dial(world, "hello");
+        }
+        echo(world);
+    }
+    CHECK(slice_equal(buffer_slice(&patient->heard), slice_from("hello")));
+    world_free(world);
+}
+
+TEST(time_in_the_queue_does_not_count_against_a_client_in_a_crowd)
+{
+    struct world *world = slow_world_new(10);
+    struct program *there = &world->programs[LISTENER];
+    there->turn_ns = TLS_HANDSHAKE_CROWDED_MS * MS * 2 / 3;
+    for (unsigned i = 0; i < ENDS_MAX; i++) {
+        (void)dial(world, "hello");
+    }
+    run(world, 4 * TLS_HANDSHAKE_CROWDED_MS * MS);
+    CHECK_EQ(there->count, ENDS_MAX);
+    CHECK(io_tls_stats(there->tls)->handshakes > 0);
+    CHECK_EQ(io_tls_stats(there->tls)->handshakes_failed, 0);
     world_free(world);
 }
 
