@@ -160,6 +160,10 @@ static void leave_lists(struct conn *conn)
         conn_list_remove(&server->suspended, CONN_LIST_SUSPENDED, conn);
         conn->is_suspended = false;
     }
+    if (conn->has_yielded) {
+        conn_list_remove(&server->yielded, CONN_LIST_RESUMABLE, conn);
+        conn->has_yielded = false;
+    }
     if (conn->is_filling) {
         conn_list_remove(&server->filling, CONN_LIST_FILLING, conn);
         conn->is_filling = false;
@@ -297,7 +301,8 @@ static ALWAYS_INLINE bool is_over(const struct conn *conn, uint32_t part)
 {
     return conn->slots_tail - conn->slots_head + conn->in_hand >= conn->server->slots_room / part ||
            conn->owed_bytes >= conn->server->owed_room / part ||
-           conn_awaits(conn, conn->answers_first) || conn->is_suspended ||
+           conn_awaits(conn, conn->answers_first) || conn->is_suspended || conn->has_yielded ||
+           conn->yields_for > 0 ||
            conn_queued_weight(conn) + conn->reserved_bytes >= conn->output_room / part;
 }
 
@@ -316,6 +321,7 @@ static void pass_begin(struct conn *conn)
     }
     conn->server->passes += 1;
     conn->is_in_pass = true;
+    conn->server->pass_taken = 0;
 }
 
 void conn_resume(struct conn *conn)
@@ -508,6 +514,9 @@ static bool may_parse(struct conn *conn)
     if (UNLIKELY(conn->socket == NULL || conn->is_closing)) {
         return false;
     }
+    if (UNLIKELY(conn->server->pass_taken >= conn->server->pass_share) && conn_has_input(conn)) {
+        conn_yield_turn(conn);
+    }
     if (UNLIKELY(conn->server->is_held || is_over(conn, 1))) {
         if (conn->info.waiter != NULL && unparsed(conn).size == 0) {
             return false; /* it has sent nothing that would be held back */
@@ -627,6 +636,7 @@ static void note_taken(const struct conn *conn, const char *begin)
 {
     struct server *server = conn->server;
     server->taken[server->taken_count++ % PIPELINE_BATCH] = (struct taken){ conn, begin };
+    server->long_passes += ++server->pass_taken == PASS_LONG;
 }
 
 /* Forgets the connection's last requests, `count` of them; returns where they begin. */

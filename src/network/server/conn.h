@@ -39,7 +39,8 @@
  * answered as long as the answers take less room than the requests that wait.  As soon as it takes
  * something the usual bounds hold.
  *
- * When all connections together hold much, these bounds shrink (server_memory.c).
+ * When all connections together hold much, these bounds shrink (server_memory.c).  Deep pipelines
+ * also take turns (conn_fair.c).
  *
  * Read next: server.c (accept, events), conn.c (requests), conn_reply.c (answers).
  */
@@ -60,6 +61,12 @@ enum {
     CROWDED_BYTES = 1 << 10,    /* a fresh one when more connections answer than that */
     SPARE_BYTES_MAX = 64 << 10, /* larger ones are given back to the heap */
     SLOTS_FIRST = 16,           /* slots of a connection that defers; doubled on demand */
+    /* Deep pipelines share so many requests in a turn of the loop, which take some milliseconds. */
+    TURN_REQUESTS = 8192,
+    /* A pass of so many requests is long.  A shorter one is never cut for the sake of others. */
+    PASS_LONG = 512,
+    /* A connection that is owed so many answers has a deep pipeline. */
+    PIPELINE_DEEP = 64,
 };
 
 /* The place of one deferred answer. */
@@ -89,7 +96,7 @@ enum malformed {
 enum conn_list_kind {
     CONN_LIST_LIFE,      /* server->open or server->detached */
     CONN_LIST_DIRTY,     /* server->dirty */
-    CONN_LIST_RESUMABLE, /* server->resumable */
+    CONN_LIST_RESUMABLE, /* server->resumable or server->yielded */
     CONN_LIST_CLOGGED,   /* server->clogged */
     CONN_LIST_FILLING,   /* server->filling */
     CONN_LIST_SUSPENDED, /* server->suspended */
@@ -141,7 +148,9 @@ struct conn {
     size_t input_at;            /* bytes of `input` parsed in this pass */
     size_t input_copied;        /* of the last bytes of `input`: came from `fresh` */
     uint32_t in_hand;           /* requests handed out and not yet answered or deferred */
-    enum malformed malformed;   /* what the parser's error text is about */
+    uint8_t malformed;          /* an enum malformed: what the parser's error text is about */
+    bool has_yielded;           /* It is in server->yielded, and so is not resumable. */
+    uint16_t yields_for;        /* Nothing is taken until so many more answers have come. */
     struct slice malformed_id;  /* JSON id to echo; lies in the arena */
     union {
         struct resp_parser resp;
@@ -247,6 +256,15 @@ struct server {
     /* receipts_doubt was called so often, and its last call holds until that time. */
     uint64_t doubts, doubted_until_ms;
 
+    /* conn_fair.c */
+    struct conn_list yielded; /* These have had their share of this turn. */
+    uint32_t pass_share;      /* One pass may take so many requests in this turn. */
+    uint32_t pass_taken;      /* The newest pass has taken so many. */
+    uint32_t long_passes;     /* So many passes of this turn have reached PASS_LONG. */
+    uint32_t sharers;         /* This is the most that a recent turn has had ... */
+    uint64_t shared_ms;       /* ... and this is when. */
+    uint32_t deep_count;      /* So many connections are owed at least PIPELINE_DEEP answers. */
+
     /* server_memory.c */
     uint64_t share_bytes; /* what one connection may hold right now */
     size_t owed_room;     /* from that: conn->owed_bytes at which no further request runs ... */
@@ -327,6 +345,13 @@ static inline size_t conn_input_bytes(const struct conn *conn)
 {
     return conn->input.size - conn->input_at;
 }
+
+/* ── conn_fair.c ─────────────────────────────────────────────────────────────────────────────── */
+
+/* No further request of the connection is handed out in this turn of the loop. */
+void conn_yield_turn(struct conn *conn);
+/* Sets the share for the next turn, and lets the connections that have yielded go on. */
+void server_turn_end(struct server *server);
 
 /* ── conn_end.c ──────────────────────────────────────────────────────────────────────────────── */
 

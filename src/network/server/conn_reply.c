@@ -240,6 +240,7 @@ uint64_t conn_defer(struct conn *conn, struct slice id)
     }
     conn->info.owed += 1;
     conn->server->owed += 1;
+    conn->server->deep_count += conn->info.owed == PIPELINE_DEEP;
     return ticket;
 }
 
@@ -321,6 +322,10 @@ void conn_deferred_end(struct conn *conn, uint64_t ticket)
         conn->early_capacity += out->capacity;
     }
     slot->is_answered = true;
+    conn->server->deep_count -= conn->info.owed == PIPELINE_DEEP;
+    if (UNLIKELY(conn->yields_for > 0)) {
+        conn->yields_for--;
+    }
     conn->info.owed -= 1;
     conn->server->owed -= 1;
     conn->owed_bytes -= slot->request_bytes;

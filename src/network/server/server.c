@@ -30,6 +30,7 @@ struct server *server_new(struct io *io, const struct server_options *options)
     server->now_ms = options->now_ms;
     server_limit_arguments(server, STRING_BYTES_MAX, REQUEST_BYTES_MAX);
     server_share_update(server);
+    server_turn_end(server);
     return server;
 }
 
@@ -224,6 +225,7 @@ void server_flush(struct server *server)
         conn_flush(conn);
     }
     server_memory_enforce(server);
+    server_turn_end(server);
 }
 
 bool server_has_work(const struct server *server)

@@ -184,6 +184,9 @@ uint64_t conn_defer_unread(struct conn *conn);
 void conn_skip(struct conn *conn, uint32_t count, size_t bytes);
 /* No further request is handed out before all that is owed by now has been answered. */
 void conn_await_answers(struct conn *conn);
+/* The request that was deferred last has to queue behind those of other connections.  A deep
+ * pipeline that has its share of that queue is not read for a while (conn_fair.c). */
+void conn_share_queue(struct conn *conn);
 /* No further request is handed out until the connection is woken. */
 void conn_suspend(struct conn *conn);
 void conn_wake(struct conn *conn);

@@ -84,6 +84,7 @@ void server_serve_aside(struct server *server, void (*read)(void *owner, struct 
         serve(&aside, conn);
     }
     flush_others(&aside);
+    server_turn_end(server);
 
     buffer_free(&aside.room);
     server->reply_conn = aside.answering;

@@ -454,7 +454,7 @@ static inline void deliver_end(struct world *world, struct io_socket *socket, in
     CHECK(server_on_event(world->server, &event) == NULL);
 }
 
-static void open_window(struct world *world, struct io_socket *socket, size_t window)
+static inline void open_window(struct world *world, struct io_socket *socket, size_t window)
 {
     socket->window = window;
     if (socket->is_short && !socket->is_closed && window > 0) {

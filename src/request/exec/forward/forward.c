@@ -258,6 +258,14 @@ static bool is_in_window(const struct kept_group *group, const struct kept *kept
     return kept->writes_before - oldest->writes_before < SESSION_RESULTS_MAX;
 }
 
+bool forward_has_backlog(const struct forward *forward, uint32_t number)
+{
+    const struct kept_group *group = forward_group(forward, number);
+    ASSERT(group != NULL);
+    return group->route != NULL && !list_is_empty(&group->requests) &&
+           !is_in_window(group, OWNER_OF(group->requests.previous, struct kept, in_group));
+}
+
 void forward_enqueue(struct forward *forward, struct kept *kept)
 {
     struct kept_group *group = forward_group(forward, kept->request.scope);

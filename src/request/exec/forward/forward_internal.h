@@ -231,6 +231,9 @@ struct forward {
 /* NULL: there is no such group. */
 struct kept_group *forward_group(const struct forward *forward, uint32_t number);
 
+/* Whether the group has a leader, and more writes for it than may be under way. */
+bool forward_has_backlog(const struct forward *forward, uint32_t number);
+
 /* Does what forward_send does, but looks for no pairs. */
 struct kept *forward_keep(struct forward *forward, const struct request *request);
 /* Puts it at the end of its group's list; takes it out of all lists, and frees it. */

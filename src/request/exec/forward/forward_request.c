@@ -34,6 +34,9 @@ enum outcome forward_request(struct dispatch *dispatch, struct request *request)
         trace_enter_found(tracer, &request->asker, is_here ? here : PART_FORWARD);
     }
     forward_send(dispatch->forward, request, dispatch->shard->consensus->now_ms);
+    if (request->conn != NULL && forward_has_backlog(dispatch->forward, request->scope)) {
+        conn_share_queue(request->conn);
+    }
     if (UNLIKELY(request->since_ms != 0)) {
         forward_backdate(dispatch->forward, request->since_ms - dispatch->shard->timer_start_ms);
     }
