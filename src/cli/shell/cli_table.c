@@ -7,6 +7,9 @@
  *   SLOWLOG GET, LATENCY LATEST            a row an entry, headings known here
  *   a map that a command of ours returned  two columns; a map inside is a section, a map of alike
  *                                          maps is a table of its own below
+ *   TOPCLIENTS                             a table of users, and one of clients
+ *   any of these with ON ALL               lists become one table, whose first column is the node;
+ *                                          other tables stand under the names of their nodes
  *
  * Values are shown as they are but for line breaks and other control characters, and cut where a
  * column would become too wide (--raw and --json show all of it).
@@ -168,7 +171,7 @@ static bool is_list_of_maps(const struct cli_reply *reply)
         return false;
     }
     uint32_t columns = reply->nodes[1].count / 2;
-    bool is_table = reply->nodes[1].kind == CLI_MAP && columns > 0 && columns <= COLUMNS_MAX;
+    bool is_table = reply->nodes[1].kind == CLI_MAP && columns > 0 && columns < COLUMNS_MAX;
     for (uint32_t at = 1; at < root->end && is_table; at = reply->nodes[at].end) {
         is_table = keys_equal(reply, 1, at);
     }
@@ -188,13 +191,29 @@ static void map_row_add(struct table *table, const struct cli_reply *reply, uint
     }
 }
 
+/* Makes the heading if there is none yet.  With a `node`, its name is the first column. */
+static void map_rows_add(struct table *table, const struct cli_reply *reply,
+                         const struct slice *node)
+{
+    if (table->count == 0) {
+        table->columns = reply->nodes[1].count / 2 + (node != NULL);
+        if (node != NULL) {
+            heading_add(table, "node");
+        }
+        map_row_add(table, reply, 1, 0);
+    }
+    for (uint32_t at = 1; at < reply->nodes[0].end; at = reply->nodes[at].end) {
+        if (node != NULL) {
+            cell_add(table, *node, /* is_number= */ false);
+        }
+        map_row_add(table, reply, at, 1);
+    }
+}
+
 static void list_of_maps_print(struct buffer *out, const struct cli_reply *reply)
 {
-    struct table table = { .columns = reply->nodes[1].count / 2 };
-    map_row_add(&table, reply, 1, 0);
-    for (uint32_t at = 1; at < reply->nodes[0].end; at = reply->nodes[at].end) {
-        map_row_add(&table, reply, at, 1);
-    }
+    struct table table = { 0 };
+    map_rows_add(&table, reply, /* node= */ NULL);
     table_print(out, &table);
     table_free(&table);
 }
@@ -504,24 +523,40 @@ static void time_cell_add(struct table *table, int64_t seconds)
     cell_add(table, slice_make(text, size), /* is_number= */ false);
 }
 
-static void known_list_print(struct buffer *out, const struct cli_reply *reply,
-                             const struct known_list *list)
+/* As map_rows_add. */
+static void known_rows_add(struct table *table, const struct cli_reply *reply,
+                           const struct known_list *list, const struct slice *node)
 {
-    struct table table = { .columns = list->columns };
-    for (uint32_t i = 0; i < list->columns; i++) {
-        heading_add(&table, list->headings[i]);
+    if (table->count == 0) {
+        table->columns = list->columns + (node != NULL);
+        if (node != NULL) {
+            heading_add(table, "node");
+        }
+        for (uint32_t i = 0; i < list->columns; i++) {
+            heading_add(table, list->headings[i]);
+        }
     }
     for (uint32_t row = 1; row < reply->nodes[0].end; row = reply->nodes[row].end) {
+        if (node != NULL) {
+            cell_add(table, *node, /* is_number= */ false);
+        }
         uint32_t at = row + 1;
         for (uint32_t i = 0; i < list->columns; i++) {
             if (i == list->time_column && reply->nodes[at].kind == CLI_INTEGER) {
-                time_cell_add(&table, reply->nodes[at].integer);
+                time_cell_add(table, reply->nodes[at].integer);
             } else {
-                node_cell_add(&table, reply, at);
+                node_cell_add(table, reply, at);
             }
             at = reply->nodes[at].end;
         }
     }
+}
+
+static void known_list_print(struct buffer *out, const struct cli_reply *reply,
+                             const struct known_list *list)
+{
+    struct table table = { 0 };
+    known_rows_add(&table, reply, list, /* node= */ NULL);
     table_print(out, &table);
     table_free(&table);
 }
@@ -622,8 +657,62 @@ static void facts_print(struct buffer *out, const struct cli_reply *reply)
     }
 }
 
-bool cli_table_print(struct buffer *out, const struct cli_reply *reply, const struct slice *args,
-                     uint32_t count)
+/* ── replies within a reply ──────────────────────────────────────────────────────────────────── */
+
+/* The value at `node` as a reply of its own.  The caller frees its nodes, but not its text. */
+static struct cli_reply inner_reply(const struct cli_reply *reply, uint32_t node)
+{
+    struct cli_reply inner = { .text = reply->text, .count = reply->nodes[node].end - node };
+    inner.nodes = mem_alloc(inner.count * sizeof(*inner.nodes));
+    for (uint32_t i = 0; i < inner.count; i++) {
+        inner.nodes[i] = reply->nodes[node + i];
+        inner.nodes[i].end -= node;
+    }
+    return inner;
+}
+
+/* False: the reply has no such list. */
+static bool inner_list_print(struct buffer *out, const struct cli_reply *reply, const char *name)
+{
+    uint32_t at = cli_map_find(reply, 0, name);
+    if (at == 0) {
+        return false;
+    }
+    struct cli_reply list = inner_reply(reply, at);
+    bool is_table = is_list_of_maps(&list);
+    if (is_table) {
+        list_of_maps_print(out, &list);
+    }
+    mem_free(list.nodes);
+    return is_table;
+}
+
+static bool busiest_print(struct buffer *out, const struct cli_reply *reply)
+{
+    if (cli_map_find(reply, 0, "users") == 0) {
+        return false;
+    }
+    if (inner_list_print(out, reply, "users")) {
+        buffer_append_byte(out, '\n');
+    }
+    buffer_append_text(
+        out, inner_list_print(out, reply, "clients")
+                 ? "\nFigures are per second. node and id are of the busiest connection.\n"
+                 : "No client has been active lately.\n");
+    uint32_t missing = cli_map_find(reply, 0, "missing");
+    if (missing != 0 && reply->nodes[missing].count > 0) {
+        buffer_append_text(out, "Without the clients of: ");
+        cli_print_cell(out, reply, missing);
+        buffer_append_byte(out, '\n');
+    }
+    return true;
+}
+
+/* ── which table ─────────────────────────────────────────────────────────────────────────────── */
+
+/* `args` lack the ON clause. */
+static bool one_node_print(struct buffer *out, const struct cli_reply *reply,
+                           const struct slice *args, uint32_t count)
 {
     const struct cli_node *root = &reply->nodes[0];
     const struct known_list *list = known_list_find(reply, args, count);
@@ -644,9 +733,88 @@ bool cli_table_print(struct buffer *out, const struct cli_reply *reply, const st
         list_of_maps_print(out, reply);
         return true;
     }
+    if (root->kind == CLI_MAP && count > 0 && slice_equal_nocase(args[0], "topclients")) {
+        return busiest_print(out, reply);
+    }
     if (root->kind == CLI_MAP && root->count > 0 && is_facts_command(args, count)) {
         facts_print(out, reply);
         return true;
     }
     return false;
+}
+
+/* True: the node's reply is a list, and its rows are in the table now.  Another release may have
+ * other columns. */
+static bool rows_add(struct table *table, const struct cli_reply *reply, const struct slice *node,
+                     const struct slice *args, uint32_t count)
+{
+    const struct known_list *list = known_list_find(reply, args, count);
+    if (list != NULL) {
+        bool fits = table->count == 0 || table->columns == list->columns + 1;
+        if (fits) {
+            known_rows_add(table, reply, list, node);
+        }
+        return fits;
+    }
+    bool has_own_layout = count == 1 && (slice_equal_nocase(args[0], "nodes") ||
+                                         slice_equal_nocase(args[0], "shards"));
+    bool fits = !has_own_layout && is_list_of_maps(reply) &&
+                (table->count == 0 || table->columns == reply->nodes[1].count / 2 + 1);
+    if (fits) {
+        map_rows_add(table, reply, node);
+    }
+    return fits;
+}
+
+/* Errors and empty lists get a line each.  False: no node's reply is a table, or one is neither. */
+static bool all_nodes_print(struct buffer *out, const struct cli_reply *reply,
+                            const struct slice *args, uint32_t count)
+{
+    struct table table = { 0 };
+    struct buffer rest = { 0 };
+    bool has_table = false;
+    bool is_whole = true;
+    for (uint32_t key = 1; key < reply->nodes[0].end && is_whole;) {
+        uint32_t value = reply->nodes[key].end;
+        struct slice node = cli_text(reply, key);
+        struct cli_reply own = inner_reply(reply, value);
+        const struct cli_node *root = &own.nodes[0];
+        if (root->kind == CLI_ERROR || (cli_is_aggregate(root) && root->count == 0)) {
+            (void)text_copy(&rest, node);
+            buffer_append_text(&rest, root->kind == CLI_ERROR ? ": (error) " : ": (empty)");
+            if (root->kind == CLI_ERROR) {
+                cli_print_cell(&rest, &own, 0);
+            }
+            buffer_append_byte(&rest, '\n');
+        } else if (!rows_add(&table, &own, &node, args, count)) {
+            buffer_append_text(&rest, has_table || table.count > 0 ? "\n" : "");
+            (void)text_copy(&rest, node);
+            buffer_append_text(&rest, ":\n");
+            has_table = is_whole = one_node_print(&rest, &own, args, count);
+        }
+        mem_free(own.nodes);
+        key = reply->nodes[value].end;
+    }
+    is_whole = is_whole && (has_table || table.count > 0);
+    if (is_whole && table.count > 0) {
+        table_print(out, &table);
+    }
+    if (is_whole) {
+        buffer_append_slice(out, buffer_slice(&rest));
+    }
+    table_free(&table);
+    buffer_free(&rest);
+    return is_whole;
+}
+
+bool cli_table_print(struct buffer *out, const struct cli_reply *reply, const struct slice *args,
+                     uint32_t count)
+{
+    bool is_map = reply->nodes[0].kind == CLI_MAP;
+    if (count < 3 || !slice_equal_nocase(args[count - 2], "on")) {
+        return one_node_print(out, reply, args, count);
+    }
+    return (is_map && slice_equal_nocase(args[count - 1], "all") &&
+            all_nodes_print(out, reply, args, count - 2)) ||
+           one_node_print(out, reply, args, count - 2);
 }

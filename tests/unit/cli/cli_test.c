@@ -158,8 +158,14 @@ static void check_print(const char *wire, enum cli_style style, const char *comm
     struct slice input = slice_from(wire);
     CHECK_EQ(cli_parse(&parser, &input), CLI_PARSE_DONE);
     struct buffer out = { 0 };
-    struct slice args[2] = { slice_from(command), slice_from(subcommand) };
-    cli_print(&out, style, &parser.reply, args, 2);
+    struct slice args[4] = { slice_from(command) };
+    uint32_t count = 1;
+    do { /* ON ALL may follow the subcommand. */
+        size_t size = strcspn(subcommand, " ");
+        args[count++] = slice_make(subcommand, size);
+        subcommand += size;
+    } while (*subcommand++ != '\0' && count < ARRAY_COUNT(args));
+    cli_print(&out, style, &parser.reply, args, count);
     bool same = slice_equal(buffer_slice(&out), slice_from(expected));
     if (!same) {
         printf("--- got\n%.*s--- expected\n%s---\n", (int)out.size, out.data, expected);
@@ -179,6 +185,21 @@ TEST(terminal_style_is_redis_clis)
     check_print("*3\r\n_\r\n#t\r\n+s\r\n", CLI_STYLE_RAW, "x", "", "\ntrue\ns\n");
     check_print("%1\r\n$1\r\n\xff\r\n,inf\r\n", CLI_STYLE_JSON, "x", "",
                 "{\"base64:/w==\":\"inf\"}\n");
+}
+
+TEST(tables_of_all_nodes)
+{
+    check_print("%4\r\n+a\r\n*1\r\n%1\r\n+id\r\n:1\r\n+b\r\n-NOQUORUM no\r\n+c\r\n*0\r\n"
+                "+d\r\n*2\r\n%1\r\n+id\r\n:20\r\n%1\r\n+id\r\n:3\r\n",
+                CLI_STYLE_TTY, "slowlog", "parts on all",
+                "node  id\na      1\nd     20\nd      3\nb: (error) NOQUORUM no\nc: (empty)\n");
+    /* The second node runs another release. */
+    check_print("%2\r\n+a\r\n*1\r\n%1\r\n+id\r\n:1\r\n+b\r\n*1\r\n%2\r\n+id\r\n:2\r\n+n\r\n:3\r\n",
+                CLI_STYLE_TTY, "slowlog", "parts on all",
+                "node  id\na      1\n\nb:\nid  n\n 2  3\n");
+    check_print("%2\r\n+a\r\n%1\r\n+keys\r\n:1\r\n+b\r\n%1\r\n+keys\r\n:2\r\n", CLI_STYLE_TTY,
+                "stats", "on all", "a:\nkeys  1\n\nb:\nkeys  2\n");
+    check_print("%1\r\n+a\r\n+OK\r\n", CLI_STYLE_TTY, "slowlog", "reset on all", "1# a => OK\n");
 }
 
 TEST(tables)
