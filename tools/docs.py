@@ -31,7 +31,7 @@ OWN_COMMANDS = [
      "nodes, shards, ring, leader, route, replicas, migrate, cluster report, cluster spanning"),
     ("Change the cluster", "CLUSTER.md",
      "cluster meet, cluster drain, cluster forget, cluster upgrade, failover, rebalance"),
-    ("Monitor", "MONITORING.md", "stats, slowlog parts, topkeys"),
+    ("Monitor", "MONITORING.md", "stats, slowlog parts, topkeys, topclients"),
     ("Limit rates", "RATE-LIMITS.md", "ratelimit"),
     ("Back up", "BACKUP.md", "snapshot, readout, readcopy"),
     ("Follow changes", "CHANGES.md#on-the-wire", "changes"),

@@ -14,6 +14,7 @@
 #include "base/hash.h"
 
 enum { CAPTURED_KEPT_BYTES = 1 << 20 }; /* a larger scratch buffer is given back to the heap */
+enum { CHARGE_NS_MIN = 200000 };
 
 void answers_init(struct answers *answers, struct meter *meter)
 {
@@ -29,6 +30,7 @@ void answers_deinit(struct answers *answers)
     }
     buffer_free(&answers->captured);
     buffer_free(&answers->passed);
+    buffer_free(&answers->charges);
     tracer_free(answers->tracer);
 }
 
@@ -228,6 +230,49 @@ struct conn *asker_conn(const struct asker *asker)
            : whole.kind == ASKER_SELECTING ? selecting_conn(whole.selecting)
            : whole.kind == ASKER_TAKER     ? whole.taker->conn
                                            : NULL;
+}
+
+struct asker asker_payer(const struct asker *asker)
+{
+    if (asker->kind <= ASKER_CLIENT) {
+        return *asker;
+    }
+    struct conn *conn = asker_conn(asker);
+    struct asker whole = asker_of_whole(asker);
+    return conn != NULL                 ? asker_client(conn, 0)
+           : whole.kind == ASKER_REMOTE ? whole
+                                        : (struct asker){ .kind = ASKER_NOBODY };
+}
+
+void answers_charge(struct answers *answers, const struct asker *asker, uint64_t run_ns)
+{
+    struct asker payer = asker->kind == ASKER_REMOTE ? *asker : asker_payer(asker);
+    if (payer.kind == ASKER_CLIENT) {
+        conn_info(payer.client.conn)->run_ns += run_ns;
+    } else if (payer.kind == ASKER_REMOTE && (answers->uncharged_ns += run_ns) >= CHARGE_NS_MIN) {
+        struct passed_charge charge = { payer.remote.link, payer.remote.request,
+                                        answers->uncharged_ns };
+        buffer_append(&answers->charges, &charge, sizeof(charge));
+        answers->uncharged_ns = 0;
+    }
+}
+
+void answers_name_run(struct answers *answers, const struct asker *asker, uint64_t charged_ns)
+{
+    struct slowlog *log = &answers->meter->slowlog;
+    const struct conn *conn = asker_conn(asker);
+    if (conn != NULL && charged_ns >= METER_HOLD_NS && slowlog_wants(log, charged_ns / 1000)) {
+        const struct conn_info *info = conn_state(conn);
+        slowlog_name_run(log, (charged_ns - CHARGE_NS_MIN) / 1000, charged_ns / 1000, info->address,
+                         buffer_slice(&info->settings.name));
+    }
+}
+
+void answers_meter_part(struct answers *answers, const struct asker *asker, const struct call *call,
+                        uint64_t now_ms, uint64_t run_ns)
+{
+    meter_part(answers->meter, call, asker_conn(asker), now_ms, run_ns);
+    answers_charge(answers, asker, run_ns);
 }
 
 bool asker_is_next(const struct asker *asker)

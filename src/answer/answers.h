@@ -82,6 +82,11 @@ struct passed_answer {
     bool announces_repeated;
 };
 
+/* Another node is to charge the client of its request with this running time. */
+struct passed_charge {
+    uint64_t link, request, run_ns;
+};
+
 struct answers {
     struct meter *meter;    /* borrowed */
     struct tracer *tracer;  /* owned; NULL where no clients are served */
@@ -91,6 +96,10 @@ struct answers {
     bool may_lend;          /* answers of ASKER_REMOTE may have gaps */
     bool is_result;         /* See answer_mark_result. */
     uint64_t seed;          /* This random number goes into every asker_seed. */
+    /* This holds each struct passed_charge until it is taken, which is ahead of the answers. */
+    struct buffer charges;
+    /* Requests of other nodes have run for so long since the last of those. */
+    uint64_t uncharged_ns;
     struct reply capture;
     struct reply *reply; /* the one that is open; NULL: none */
 };
@@ -132,6 +141,27 @@ void answer_announce_repeated(struct answers *answers, const struct asker *asker
 /* The answers that other nodes wait for, one after the other: *at is 0 to begin.  The last call,
  * which returns false, forgets them all. */
 bool answers_take_passed(struct answers *answers, size_t *at, struct passed_answer *out);
+/* Returns who pays for a request: a client, another node, or nobody.  That outlives the answer,
+ * though a client's connection may not (conn_pin). */
+struct asker asker_payer(const struct asker *asker);
+/* Adds running time to the asker's client, which may be on another node (services/meter/busiest.h).
+ * Short times of other nodes are collected, and the request that fills the sum pays all of it.  So
+ * each client pays its share on average, and few requests cause a message. */
+void answers_charge(struct answers *answers, const struct asker *asker, uint64_t run_ns);
+/* The node has asked itself for the client, and gets such a charge.  If the run was slow, its entry
+ * in the slow log learns whose it was. */
+void answers_name_run(struct answers *answers, const struct asker *asker, uint64_t charged_ns);
+/* Goes with meter_one, which charges only this node's clients. */
+static inline void answers_charge_remote(struct answers *answers, const struct asker *asker,
+                                         const struct command *command, uint64_t run_ns)
+{
+    if (asker->kind == ASKER_REMOTE && meter_times_alone(answers->meter, command)) {
+        answers_charge(answers, asker, run_ns);
+    }
+}
+/* Does meter_part and answers_charge, before the part's answer ends. */
+void answers_meter_part(struct answers *answers, const struct asker *asker, const struct call *call,
+                        uint64_t now_ms, uint64_t run_ns);
 /* The client's connection that the request came by, whole or in parts; NULL: another way. */
 struct conn *asker_conn(const struct asker *asker);
 /* True when it is a client's, or a part of one, and all that its connection asked before has been

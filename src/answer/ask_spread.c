@@ -16,7 +16,7 @@ static uint32_t timeout_of(const struct command *command, uint32_t request_timeo
     if ((command->flags & COMMAND_BLOCKING) != 0) {
         return ASK_SLOW_MS;
     }
-    if (command->run == cluster_report_command) {
+    if (command->run == cluster_report_command || command->id == COMMAND_ID_topclients) {
         return REPORT_WAIT_MS;
     }
     /* A pause waits for request-timeout itself, and then has more to say than silence. */
@@ -25,7 +25,7 @@ static uint32_t timeout_of(const struct command *command, uint32_t request_timeo
 
 /* Makes a part for each node that has not left, and returns this node's. */
 static struct asker ask_all(struct asks *asks, const struct command_ctx *ctx, struct ask ask,
-                            bool is_joined, uint64_t now_ms)
+                            const struct on_plan *plan, uint64_t now_ms)
 {
     uint64_t nodes[MEMBERS_MAX];
     char names[MEMBERS_MAX][GATHER_NAME_BYTES];
@@ -38,7 +38,7 @@ static struct asker ask_all(struct asks *asks, const struct command_ctx *ctx, st
         }
     }
     ASSERT(count > 0);
-    struct gather *gather = gather_nodes_new(&ask.asker, ctx->command, count, names, is_joined);
+    struct gather *gather = gather_nodes_new(&ask.asker, ctx->command, count, names, plan);
     struct asker own = { .kind = ASKER_NOBODY };
     for (uint32_t i = 0; i < count; i++) {
         ask.node = nodes[i];
@@ -71,7 +71,7 @@ bool asks_spread(struct asks *asks, const struct command_ctx *ctx, const struct 
         return false;
     }
     if (plan->target != ON_SELF) {
-        *asker = ask_all(asks, ctx, ask, plan->target == ON_ALL_JOINED, now_ms);
+        *asker = ask_all(asks, ctx, ask, plan, now_ms);
     }
     return asker->kind != ASKER_NOBODY;
 }

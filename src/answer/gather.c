@@ -48,7 +48,8 @@ struct gather {
     uint64_t wanted;                  /* SCAN, KEYS */
     const struct acl *acl;            /* borrowed; KEYS; NULL: all keys are shown */
     char (*names)[GATHER_NAME_BYTES]; /* owned; NODES */
-    bool is_joined;                   /* NODES: one list of clients, and no map */
+    enum on_target target;            /* NODES */
+    struct busiest_query query;       /* ON_ALL_SUMMED */
     struct prng prng;                 /* RANDOMKEY */
     struct buffer answer; /* SCALAR: the first part's; KEYS: elements; RANDOMKEY: the chosen one */
     struct buffer error;  /* NUL-terminated; empty: none */
@@ -136,10 +137,11 @@ struct gather *gather_scan_new(const struct asker *asker, const struct command *
 
 struct gather *gather_nodes_new(const struct asker *asker, const struct command *command,
                                 uint32_t parts, const char (*names)[GATHER_NAME_BYTES],
-                                bool is_joined)
+                                const struct on_plan *plan)
 {
     struct gather *gather = gather_make(GATHER_NODES, asker, command, parts);
-    gather->is_joined = is_joined;
+    gather->target = plan->target;
+    gather->query = plan->query;
     gather->names = mem_alloc(parts * sizeof(*names));
     memcpy(gather->names, names, parts * sizeof(*names));
     return gather;
@@ -556,9 +558,24 @@ static void write_clients(const struct gather *gather, struct reply *reply)
     buffer_free(&text);
 }
 
+static void write_busiest(const struct gather *gather, struct reply *reply)
+{
+    struct busiest_part *parts = mem_alloc(gather->parts * sizeof(*parts));
+    for (uint32_t i = 0; i < gather->parts; i++) {
+        parts[i] =
+            (struct busiest_part){ gather->names[i], buffer_slice(&gather->pieces[i].answer) };
+    }
+    busiest_reply(reply, gather->query, parts, gather->parts);
+    mem_free(parts);
+}
+
 static void write_nodes(const struct gather *gather, struct reply *reply)
 {
-    if (gather->is_joined) {
+    if (gather->target == ON_ALL_SUMMED) {
+        write_busiest(gather, reply);
+        return;
+    }
+    if (gather->target == ON_ALL_JOINED) {
         write_clients(gather, reply);
         return;
     }

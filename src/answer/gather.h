@@ -13,6 +13,7 @@
  *   RANDOMKEY             [keys, key]: one of the keys, each partition by its share of all keys
  *   ... ON ALL            a map from the names of nodes to what each of them says, errors as well
  *   CLIENT LIST           the lines of all nodes that answer, each with its node's name
+ *   TOPCLIENTS            the sums of all nodes that answer
  *
  * An error of a part outranks the other parts' answers; of several, UNKNOWN outranks the others.
  * When some parts of a write succeeded and others did not, that is UNKNOWN too.  (A SCAN stops in
@@ -27,6 +28,7 @@
 #pragma once
 
 #include "answer/answers.h"
+#include "services/admin/on_nodes.h"
 
 /* The answer to a command over keys, in `parts` parts.  `order`: for commands that answer an array
  * with an element a key: order[i] is the place, in the client's command, of the i-th key in the
@@ -47,10 +49,10 @@ struct gather *gather_scan_new(const struct asker *asker, const struct command *
                                uint32_t parts, uint64_t *cursors, uint64_t wanted);
 
 enum { GATHER_NAME_BYTES = 64 };
-/* A part for each node.  names: of the nodes, in order (copied).  is_joined: CLIENT LIST. */
+/* A part for each node.  names: of the nodes, in order (copied). */
 struct gather *gather_nodes_new(const struct asker *asker, const struct command *command,
                                 uint32_t parts, const char (*names)[GATHER_NAME_BYTES],
-                                bool is_joined);
+                                const struct on_plan *plan);
 
 /* Part `part` holds `keys` keys (0 when there is no order).  Call for each part, in order; with the
  * answer to the last one the gather may end. */

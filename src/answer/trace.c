@@ -5,6 +5,7 @@
 
 #include "answer/gather.h"
 #include "base/mem.h"
+#include "base/order.h"
 #include "io/io.h"
 #include "services/table.h"
 
@@ -20,11 +21,12 @@ enum {
 
 static const uint64_t NS_PER_MS = 1000000;
 
-struct tracer *tracer_new(struct io *io, struct meter *meter)
+struct tracer *tracer_new(struct io *io, struct answers *answers)
 {
     struct tracer *tracer = mem_zalloc(sizeof(*tracer));
     tracer->io = io;
-    tracer->meter = meter;
+    tracer->meter = answers->meter;
+    tracer->answers = answers;
     tracer->clients.stride = tracer->peers.stride = 1;
     return tracer;
 }
@@ -94,9 +96,16 @@ static uint32_t sampler_take(struct tracer *tracer, struct sampler *sampler, uin
 
 /* ── a trace's way ───────────────────────────────────────────────────────────────────────────── */
 
-static void part_enter(struct trace *trace, enum request_part part, uint64_t now_ns)
+static void part_enter(const struct tracer *tracer, struct trace *trace, enum request_part part)
 {
-    trace->parts_ns[trace->part] += now_ns > trace->since_ns ? now_ns - trace->since_ns : 0;
+    uint64_t now_ns = io_clock_ns(tracer->io);
+    uint64_t took_ns = now_ns > trace->since_ns ? now_ns - trace->since_ns : 0;
+    uint64_t own_ns = trace->part == PART_RUN
+                          ? took_ns
+                          : meter_without_holds(tracer->meter, trace->held_ns, took_ns);
+    trace->parts_ns[trace->part] += own_ns;
+    trace->parts_ns[PART_QUEUE] += took_ns - own_ns;
+    trace->held_ns = tracer->meter->held_ns;
     trace->since_ns = now_ns;
     trace->part = part;
     trace->sequence = 0;
@@ -169,9 +178,19 @@ struct trace *trace_begin(struct tracer *tracer, const struct traced_request *re
     if (is_client) {
         client_note(tracer, trace, request, io_clock_ns(tracer->io));
     }
-    part_enter(trace, PART_QUEUE, io_clock_ns(tracer->io));
+    part_enter(tracer, trace, PART_QUEUE);
     filter_add(tracer, trace);
     return trace;
+}
+
+/* A long run is rare, or the processor was taken away: it says little about the other requests. */
+static void charge(struct tracer *tracer, const struct trace *trace)
+{
+    uint64_t run_ns = trace->parts_ns[PART_RUN];
+    if (!meter_times_alone(tracer->meter, trace->command)) {
+        uint64_t others_ns = (trace->weight - 1) * min_u64(run_ns, METER_HOLD_NS);
+        answers_charge(tracer->answers, &trace->asker, run_ns + others_ns);
+    }
 }
 
 void trace_dispatched(struct tracer *tracer, struct trace *trace)
@@ -180,8 +199,9 @@ void trace_dispatched(struct tracer *tracer, struct trace *trace)
     trace->tickets = conn_tickets(conn);
     if (trace->tickets == trace->asker.client.ticket) { /* it ran on the spot */
         trace->part = PART_RUN;
-        part_enter(trace, PART_QUEUE, io_clock_ns(tracer->io));
+        part_enter(tracer, trace, PART_QUEUE);
         trace->is_answered = true;
+        charge(tracer, trace);
     }
     trace->is_free = conn_owed(conn) == 0;
 }
@@ -229,7 +249,7 @@ void trace_enter_found(struct tracer *tracer, const struct asker *asker, enum re
             trace->part == PART_FORWARD; /* what runs here is only its reply, or a part */
         if (awaits(trace, &whole) && trace->part != part && (!is_away || part == PART_QUEUE) &&
             (part != PART_RUN || asker->kind != ASKER_PART)) {
-            part_enter(trace, part, io_clock_ns(tracer->io));
+            part_enter(tracer, trace, part);
         }
     }
 }
@@ -241,6 +261,7 @@ void trace_note_run(struct tracer *tracer, const struct asker *asker, uint64_t t
         if (awaits(trace, asker)) {
             trace->parts_ns[PART_RUN] += took_ns;
             trace->since_ns += took_ns;
+            trace->held_ns += took_ns;
         }
     }
 }
@@ -255,9 +276,12 @@ void trace_answered_found(struct tracer *tracer, const struct asker *asker)
     for (uint32_t i = 0; i < tracer->count; i++) {
         struct trace *trace = &tracer->traces[i];
         if (awaits(trace, asker)) {
-            part_enter(trace, PART_QUEUE, io_clock_ns(tracer->io));
+            part_enter(tracer, trace, PART_QUEUE);
             trace->is_answered = !is_alias(trace, asker); /* Its answer is still to be passed on. */
             trace->is_free = trace->is_answered && asker->kind == ASKER_REMOTE;
+            if (trace->is_answered) {
+                charge(tracer, trace);
+            }
         }
         trace->is_free |= is_last && trace->asker.kind == ASKER_CLIENT &&
                           trace->asker.client.conn == asker->client.conn;
@@ -279,12 +303,23 @@ void trace_durable(struct tracer *tracer, uint64_t sequence)
     for (uint32_t i = 0; tracer != NULL && i < tracer->count; i++) {
         struct trace *trace = &tracer->traces[i];
         if (trace->sequence != 0 && trace->sequence <= sequence) {
-            part_enter(trace, PART_MAJORITY, io_clock_ns(tracer->io));
+            part_enter(tracer, trace, PART_MAJORITY);
         }
     }
 }
 
 /* ── its end ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* A trace does not see a run across groups, or that of a follower's own replica. */
+static void keep_run(struct slowlog_entry *entry, uint64_t run_us)
+{
+    uint64_t *longest_us = &entry->parts_us[slowlog_longest_part(entry)];
+    if (run_us > 2 * entry->parts_us[PART_RUN]) {
+        uint64_t moved_us = min_u64(run_us - entry->parts_us[PART_RUN], *longest_us);
+        *longest_us -= moved_us;
+        entry->parts_us[PART_RUN] += moved_us;
+    }
+}
 
 /* The entry that the request got for its time to run becomes that of its whole way.  With a
  * threshold of 0 the log is a list of what ran here, and gets nothing more. */
@@ -301,6 +336,8 @@ static void slowlog_tell(struct slowlog *log, struct trace *trace)
         *same = *entry;
         same->id = ran.id;
         same->groups = ran.groups;
+        same->others = ran.others;
+        keep_run(same, ran.lacks_args ? 0 : ran.parts_us[PART_RUN]);
         entry->args = ran.args;
     } else if (log->slower_than_us > 0) {
         slowlog_put(log, entry);
@@ -312,7 +349,7 @@ static void trace_end(struct tracer *tracer, struct trace *trace, uint64_t wall_
 {
     struct samples *samples = &tracer->samples;
     uint64_t total_ns = 0;
-    part_enter(trace, PART_QUEUE, io_clock_ns(tracer->io));
+    part_enter(tracer, trace, PART_QUEUE);
     for (uint32_t part = 0; part < REQUEST_PARTS; part++) {
         uint64_t ns = trace->parts_ns[part];
         total_ns += ns;
@@ -326,7 +363,7 @@ static void trace_end(struct tracer *tracer, struct trace *trace, uint64_t wall_
                           total_ns * trace->weight, trace->weight);
     }
     trace->entry.usec = total_ns / 1000;
-    trace->entry.time_s = wall_ms / 1000;
+    trace->entry.time_ms = wall_ms;
     trace->entry.is_traced = true;
     slowlog_tell(&tracer->meter->slowlog, trace);
 }

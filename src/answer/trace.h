@@ -13,6 +13,10 @@
  *   trace_answered                               the reply is written
  *   trace_sent                                   after replies were sent: traces end
  *
+ * A wait during which the loop was held up (meter.held_ns) counts as `queue`, whatever it was for.
+ * And a trace charges its client for all the requests that it stands for, unless they are measured
+ * one by one anyway.
+ *
  * A trace's connection is looked at only while answers are owed to it, which keeps it alive.
  */
 #pragma once
@@ -41,6 +45,8 @@ struct trace {
     bool is_free; /* nothing holds its reply back: it leaves in this iteration */
     enum request_part part;
     uint64_t since_ns;
+    /* The meter's held_ns had this value when the part began. */
+    uint64_t held_ns;
     uint64_t parts_ns[REQUEST_PARTS];
     uint64_t sequence; /* PART_DISK of a member: durable when the log is, up to here */
     uint32_t weight;
@@ -53,6 +59,7 @@ struct tracer {
     uint64_t filter[(1 << TRACE_FILTER_LOG) / 64]; /* a bit for each trace, by trace_bit */
     struct io *io;                                 /* borrowed */
     struct meter *meter;                           /* borrowed */
+    struct answers *answers;                       /* borrowed */
     struct sampler clients, peers;
     uint64_t random;
     uint64_t ticked_ns, aged_ns;
@@ -70,7 +77,7 @@ struct traced_request {
     uint64_t turn_ns; /* when this iteration of the loop began */
 };
 
-struct tracer *tracer_new(struct io *io, struct meter *meter);
+struct tracer *tracer_new(struct io *io, struct answers *answers);
 void tracer_free(struct tracer *tracer); /* NULL is allowed */
 /* A few times a second: adapts the rate of sampling. */
 void trace_tick(struct tracer *tracer, uint64_t now_ns);

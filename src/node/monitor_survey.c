@@ -1,9 +1,11 @@
 /*
- * monitor_survey.c — what the page learns by asking every member for CLUSTER REPORT.
+ * monitor_survey.c — what the page learns by asking every member for CLUSTER REPORT, and for
+ * its part of TOPCLIENTS.
  *
  *   /survey.json   stop      {id: why it must not stop now, in lines; "": it may}
  *                  options   {name: {id: value}} of those that differ and should not
  *                  figures   {id: {name: number or null}} (services/admin/report_figures.h)
+ *                  busiest   the reply to TOPCLIENTS; with names only under metrics-name-clients
  *
  * A request gets the result of the last round, or null if that is old, and begins the next one.
  * Rounds are PAUSE_MS apart however many look, and there are none while nobody does.
@@ -11,6 +13,7 @@
 #include "node/monitor.h"
 
 #include "answer/ask.h"
+#include "base/features.h"
 #include "base/mem.h"
 #include "control/status/self_report.h"
 #include "io/io.h"
@@ -18,14 +21,19 @@
 #include "replication/consensus.h"
 #include "services/admin/report_figures.h"
 #include "services/admin/stop_rule.h"
+#include "services/admin/topclients.h"
 
-enum { PAUSE_MS = 1000, FRESH_MS = 10000 };
+enum { PAUSE_MS = 1000, FRESH_MS = 10000, BUSIEST_SHOWN = 5 };
 
 struct respondent {
     struct answer_taker taker;
     char id[HOST_ID_MAX];
     struct buffer report;
     bool is_awaited;
+    /* These are the same for TOPCLIENTS PART, whose reply is kept whole. */
+    struct answer_taker part_taker;
+    struct buffer part;
+    bool is_part_awaited;
 };
 
 struct survey {
@@ -34,6 +42,8 @@ struct survey {
     uint64_t begun_ms;
     struct buffer result;
     uint64_t result_ms; /* when its round began */
+    /* The result names users and clients. */
+    bool has_names;
 };
 
 void monitor_survey_free(struct survey *survey)
@@ -41,6 +51,7 @@ void monitor_survey_free(struct survey *survey)
     if (survey != NULL) {
         for (uint32_t i = 0; i < survey->count; i++) {
             buffer_free(&survey->members[i].report);
+            buffer_free(&survey->members[i].part);
         }
         buffer_free(&survey->result);
         mem_free(survey);
@@ -58,6 +69,33 @@ static void report_take(struct answer_taker *taker, struct slice resp)
     }
 }
 
+static void part_take(struct answer_taker *taker, struct slice resp)
+{
+    struct respondent *member = OWNER_OF(taker, struct respondent, part_taker);
+    member->is_part_awaited = false;
+    buffer_append_slice(&member->part, resp);
+}
+
+/* Earlier releases would count each such question as an error. */
+static void part_ask(struct respondent *asked, struct node *node, uint64_t number)
+{
+    const struct consensus *consensus = node->cluster.consensus;
+    if (number == consensus->options.node) {
+        topclients_part_write(&node->host, &asked->part);
+    } else if (feature_is_on(node->shard.keyspace.cluster_version, FEATURE_CHARGES)) {
+        struct ask ask = {
+            .node = number,
+            .name = asked->id,
+            .argc = TOPCLIENTS_PART_WORDS,
+            .argv = topclients_part_words,
+            .timeout_ms = REPORT_WAIT_MS,
+            .asker = { .kind = ASKER_TAKER, .taker = &asked->part_taker },
+        };
+        asked->is_part_awaited = true;
+        asks_put(node->cluster.asks, &ask, consensus->now_ms);
+    }
+}
+
 static void round_begin(struct survey *survey, struct node *node)
 {
     struct cluster *cluster = &node->cluster;
@@ -67,13 +105,14 @@ static void round_begin(struct survey *survey, struct node *node)
             continue;
         }
         struct respondent *asked = &survey->members[survey->count++];
-        *asked = (struct respondent){ .taker.take = report_take };
+        *asked = (struct respondent){ .taker.take = report_take, .part_taker.take = part_take };
         memcpy(asked->id, member->id, sizeof(asked->id));
         asked->is_awaited = true;
         self_report_ask(cluster, member->number, &asked->taker);
         if (member->number == cluster->consensus->options.node) {
             report_figures_write(&node->host, &asked->report);
         }
+        part_ask(asked, node, member->number);
     }
 }
 
@@ -152,10 +191,22 @@ static void figures_write(const struct survey *survey, struct reply *reply)
     }
 }
 
+static void busiest_write(const struct survey *survey, struct reply *reply)
+{
+    struct busiest_part parts[MEMBERS_MAX];
+    for (uint32_t i = 0; i < survey->count; i++) {
+        const struct respondent *member = &survey->members[i];
+        parts[i] = (struct busiest_part){ member->id, buffer_slice(&member->part) };
+    }
+    struct busiest_query query = { BUSIEST_BY_ANY, BUSIEST_SHOWN, !survey->has_names };
+    reply_text(reply, "busiest");
+    busiest_reply(reply, query, parts, survey->count);
+}
+
 static bool is_complete(const struct survey *survey)
 {
     for (uint32_t i = 0; i < survey->count; i++) {
-        if (survey->members[i].is_awaited) {
+        if (survey->members[i].is_awaited || survey->members[i].is_part_awaited) {
             return false;
         }
     }
@@ -168,13 +219,15 @@ static void round_end(struct survey *survey)
     survey->result.size = 0;
     survey->result_ms = survey->begun_ms;
     reply_begin(&reply, PROTOCOL_JSON, &survey->result, slice_make(NULL, 0));
-    reply_map(&reply, 3);
+    reply_map(&reply, 4);
+    busiest_write(survey, &reply);
     figures_write(survey, &reply);
     stop_write(survey, &reply);
     options_write(survey, &reply);
     reply_end(&reply);
     while (survey->count > 0) {
         buffer_free(&survey->members[--survey->count].report);
+        buffer_free(&survey->members[survey->count].part);
     }
 }
 
@@ -185,6 +238,10 @@ void monitor_survey_write(struct node *node, struct buffer *out)
     }
     struct survey *survey = node->survey;
     uint64_t now_ms = io_clock_ns(node->io) / 1000000;
+    if (survey->has_names != node->config->metrics_name_clients) {
+        survey->has_names = node->config->metrics_name_clients;
+        survey->result.size = 0;
+    }
     if (is_complete(survey)) {
         round_end(survey);
     }

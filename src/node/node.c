@@ -187,6 +187,7 @@ int node_run_once(struct node *node)
     bool is_held = meta_file_holds_log(&node->cluster.meta_file);
     bool is_lingering = !is_held && must_linger(node, events);
     if (!is_held && !is_lingering) {
+        aof_note_held(shard->aof, node->meter.held_ns);
         aof_flush(shard->aof, now_ns);
     }
     shard_apply_durable(shard); /* written on the spot, or in memory only: durable at once */
@@ -241,6 +242,7 @@ static uint32_t handle_events(struct node *node)
             continue;
         }
         if (event.owner == node->shard.aof) {
+            aof_note_held(node->shard.aof, node->meter.held_ns);
             aof_on_event(node->shard.aof, &event);
             shard_apply_durable(&node->shard);
         } else if (UNLIKELY(event.kind == IO_EVENT_FILE) &&
@@ -564,6 +566,7 @@ static void housekeeping(struct node *node, uint64_t now_ns)
     relief_look(&node->relief);
     node->next_tick_ns = grid_next(now_ns, NS_PER_S / node->config->hz);
     note_clock(node);
+    meter_tick(&node->meter, now_ns / NS_PER_MS, shard->now_ms);
     server_tick(node->server, shard->now_ms);
     if (node->http != NULL) {
         http_tick(node->http, now_ns);
@@ -707,6 +710,7 @@ void node_deinit(struct node *node)
         consensus_hint_all(node->cluster.consensus);
     }
     if (node->server != NULL) {
+        server_options(node->server)->on_activity = NULL; /* The meter ends before the server. */
         server_end_gaps(node->server);
     }
     bool is_clean = node->has_shard && node->shard.aof != NULL && close_log(node);

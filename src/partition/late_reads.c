@@ -63,9 +63,14 @@ static bool answer(struct shard *shard, const struct replica *replica, const str
                          &shard->delta, reply);
     current_end(&shard->current);
     if (is_timed && !late->is_part) {
-        struct conn *conn = late->asker.kind == ASKER_CLIENT ? late->asker.client.conn : NULL;
-        meter_one(shard->meter, late->command, late->argv, late->argc, conn, shard->now_ms,
-                  io_clock_ns(shard->io) - start_ns);
+        uint64_t took_ns = io_clock_ns(shard->io) - start_ns;
+        meter_one(shard->meter, late->command, late->argv, late->argc, asker_conn(&late->asker),
+                  shard->now_ms, took_ns);
+        answers_charge_remote(&shard->answers, &late->asker, late->command, took_ns);
+    } else if (is_timed) {
+        struct call call = { .command = late->command, .argc = late->argc, .argv = late->argv };
+        answers_meter_part(&shard->answers, &late->asker, &call, shard->now_ms,
+                           io_clock_ns(shard->io) - start_ns);
     }
     answer_end(&shard->answers, &late->asker, late->command);
     late_request_free(late);
@@ -110,6 +115,7 @@ void late_reads_answer(struct shard *shard, const struct replica *replica, struc
         return;
     }
     uint64_t start_ns = io_clock_ns(shard->io);
+    uint64_t held_ns = shard->meter->held_ns;
     keys_fetch(&shard->keyspace, reads);
     const struct command *sharing[PIPELINE_BATCH];
     uint32_t sharing_count = 0;
@@ -120,7 +126,8 @@ void late_reads_answer(struct shard *shard, const struct replica *replica, struc
             sharing[sharing_count++] = command;
         }
     }
-    uint64_t took_ns = io_clock_ns(shard->io) - start_ns;
+    uint64_t took_ns =
+        meter_without_holds(shard->meter, held_ns, io_clock_ns(shard->io) - start_ns);
     for (uint32_t i = 0; i < sharing_count; i++) {
         meter_share(shard->meter, sharing[i], took_ns, reads->count);
     }

@@ -253,10 +253,12 @@ static void meter_run(struct shard *shard, const struct overlay_request *request
     if (trace_may_be(shard->answers.tracer, &request->asker)) {
         trace_note_run(shard->answers.tracer, &request->asker, took_ns);
     }
+    answers_charge_remote(&shard->answers, &request->asker, command, took_ns);
     if (command->id == COMMAND_ID_exec &&
         exec_bundle_kind(request->sent.argc, request->sent.argv) != BUNDLE_NONE) {
         meter_spanning(shard->meter, command, request->sent.argv, request->sent.argc, conn,
-                       shard->now_ms, took_ns, /* groups= */ 0);
+                       shard->now_ms,
+                       (struct spanning_time){ .took_ns = took_ns, .run_ns = took_ns });
     } else if (!request->is_shadow) {
         meter_one(shard->meter, command, request->sent.argv, request->sent.argc, conn,
                   shard->now_ms, took_ns);

@@ -81,7 +81,7 @@ void shard_init(struct shard *shard, struct io *io, uint64_t node, uint32_t part
         sessions_init(&shard->sessions[i]);
     }
     answers_init(&shard->answers, meter);
-    shard->answers.tracer = tracer_new(io, meter);
+    shard->answers.tracer = tracer_new(io, &shard->answers);
     prng_init(&shard->prng, io_random(io));
     shard->answers.seed = prng_next(&shard->prng);
     shard->run = hash_key(slice_make((char *)&shard->prng, sizeof(shard->prng)), hash_seed);

@@ -585,6 +585,32 @@ static bool times_alone(const struct shard *shard, const struct shard_stage *sta
     return stage->entry.kind == ENTRY_COMMAND && meter_times_alone(shard->meter, stage->asked);
 }
 
+/* The answer may be the last thing that keeps the client's connection, so that is pinned. */
+static ALWAYS_INLINE bool apply_timed(struct shard *shard, const struct shard_stage *stage,
+                                      const struct pending *owner)
+{
+    struct asker payer = owner->asker;
+    if (payer.kind > ASKER_CLIENT && payer.kind != ASKER_REMOTE) {
+        payer = owner->is_partial ? nobody : asker_payer(&payer);
+    }
+    struct conn *conn = payer.kind == ASKER_CLIENT ? payer.client.conn : NULL;
+    conn_pin(conn);
+    uint64_t start_ns = io_clock_ns(shard->io);
+    bool is_good = apply_write(shard, stage, &owner->asker);
+    shard->apply.parts_ns += io_clock_ns(shard->io) - start_ns;
+    if (!owner->is_partial) {
+        struct call logged = { .command = stage->asked,
+                               .argc = stage->decoded.argc,
+                               .argv = stage->decoded.argv };
+        meter_typed(shard->meter, &logged, owner->typed, conn, shard->now_ms,
+                    shard->apply.parts_ns);
+        answers_charge_remote(&shard->answers, &payer, stage->asked, shard->apply.parts_ns);
+        shard->apply.parts_ns = 0;
+    }
+    conn_unpin(conn);
+    return is_good;
+}
+
 /* Applies a write for whoever waits for it, if somebody does. */
 static ALWAYS_INLINE void apply_owned(struct shard *shard, struct shard_stage *stage)
 {
@@ -606,15 +632,7 @@ static ALWAYS_INLINE void apply_owned(struct shard *shard, struct shard_stage *s
         }
         is_good = apply_write(shard, stage, &owner.asker);
     } else {
-        uint64_t start_ns = io_clock_ns(shard->io);
-        is_good = apply_write(shard, stage, &owner.asker);
-        shard->apply.parts_ns += io_clock_ns(shard->io) - start_ns;
-        if (!is_owned || !owner.is_partial) {
-            struct conn *conn = owner.asker.kind == ASKER_CLIENT ? owner.asker.client.conn : NULL;
-            meter_typed(shard->meter, stage->asked, owner.typed, conn, shard->now_ms,
-                        shard->apply.parts_ns);
-            shard->apply.parts_ns = 0;
-        }
+        is_good = apply_timed(shard, stage, &owner);
     }
     ASSERT(is_good); /* a leader made it, and its checksum was right */
 }
@@ -853,6 +871,7 @@ static ALWAYS_INLINE void apply_staged(struct shard *shard, uint32_t count,
                                        void (*apply_one)(struct shard *, struct shard_stage *))
 {
     uint64_t start_ns = io_clock_ns(shard->io);
+    uint64_t held_ns = shard->meter->held_ns;
     bool has_effects = false;
     struct fetch fetch;
     fetch_begin(&fetch);
@@ -875,7 +894,8 @@ static ALWAYS_INLINE void apply_staged(struct shard *shard, uint32_t count,
     for (uint32_t i = 0; i < count; i++) {
         apply_one(shard, &shard->apply.stage[i]);
     }
-    uint64_t took_ns = io_clock_ns(shard->io) - start_ns;
+    uint64_t took_ns =
+        meter_without_holds(shard->meter, held_ns, io_clock_ns(shard->io) - start_ns);
     for (uint32_t i = 0; i < count; i++) {
         const struct shard_stage *stage = &shard->apply.stage[i];
         if (stage->entry.kind == ENTRY_COMMAND && !stage->is_metered) {

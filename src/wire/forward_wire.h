@@ -30,7 +30,8 @@
  *
  * From cluster version 0.8 on, bit 49 of `source` says that a u64 follows it: the seed of a
  * script or transaction.  And FORWARD_ANSWER_RESULT beside the kind marks an error as the request's
- * own result.
+ * own result.  An answer of the kind FORWARD_ANSWER_CHARGE may precede the real one.  Its version
+ * is a running time in nanoseconds (answers_charge), and its reply is empty.
  *
  * The reply may have marks of gaps (loans.h) when the id has the bit REQUEST_TAKES_GAPS.
  *
@@ -105,6 +106,7 @@ enum forward_answer_kind {
     FORWARD_ANSWER_REFUSED,  /* surely not done */
     FORWARD_ANSWER_REPEATED, /* the answer that follows is that of an earlier sending */
     FORWARD_ANSWER_FINDINGS, /* It answers an inquiry (inquiry_wire.h). */
+    FORWARD_ANSWER_CHARGE,   /* It says how long the request has run. */
     FORWARD_ANSWER_KINDS,
 };
 

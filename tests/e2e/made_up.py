@@ -115,7 +115,12 @@ def survey(status):
                       "disk_free_bytes": 40 << (20 if at == 1 and dead else 30),
                       "backup_age_seconds": {0: 90_000, 1: 12}.get(at)}
                for at, name in enumerate(names)}
-    return {"stop": dict.fromkeys(names, why), "options": {"appendfsync": syncs} if dead else {},
+    load = {"requests": 6792, "bytes_in": 138831, "bytes_out": 46975, "usec": 2718,
+            "node": names[0]}
+    busiest = {"users": [{"user": "shop", **load}], "missing": dead,
+               "clients": [{"user": "shop", "host": "10.0.0.7", "name": "web", "id": 7, **load}]}
+    return {"busiest": busiest,
+            "stop": dict.fromkeys(names, why), "options": {"appendfsync": syncs} if dead else {},
             "figures": figures | {name: dict.fromkeys(figures[name]) for name in dead}}
 
 

@@ -367,6 +367,7 @@ class Page(harness.TestCase):
             self.assertIn("2 of 256 partitions are not served", text)
             self.assertIn("On the move 5 under way, 6 waiting", text)
             self.assertIn("has a full disk", text)
+            self.assertRegex(text, "Busiest users and clients .* shop 6792 .* web at 10.0.0.7 6792")
             self.assertIn("Waiting: other groups move first", text)
             self.assertRegex(text, "Must not stop now .* no leader answers for 2 of 256")
             self.assertRegex(text, r"appendfsync everysec on \S+ always on (n2 and n3|49 nodes)")

@@ -36,14 +36,14 @@ static uint64_t stall_ms(const struct cluster *cluster)
     return cluster->config->appendfsync == AOF_SYNC_EVERYSEC ? limit_ms + EVERYSEC_MS : limit_ms;
 }
 
-/* How long the log has waited for the disk, and not for a long command. */
+/* How long the log has waited for the disk, while the loop was there to see it. */
 static uint64_t waited_ms(struct cluster *cluster)
 {
     struct disk_watch *disk = &cluster->disk;
     struct aof_stats stats = aof_stats(cluster->shard->aof);
     bool may_lag = cluster->config->appendfsync == AOF_SYNC_NO;
     uint64_t durable = may_lag ? stats.written_sequence : stats.synced_sequence;
-    uint64_t now_ms = cluster->consensus->now_ms - cluster->consensus->timing.busy_ms;
+    uint64_t now_ms = cluster->consensus->now_ms - disk->away_ms;
     if (durable != disk->durable || durable >= stats.next_sequence) {
         disk->durable = durable;
         disk->moved_ms = now_ms;
@@ -53,11 +53,11 @@ static uint64_t waited_ms(struct cluster *cluster)
 
 /* The same for the oldest read of a cold value.  Entries that need it are not applied meanwhile, so
  * the log may have nothing to write. */
-static uint64_t read_waited_ms(struct cluster *cluster)
+static uint64_t read_waited_ms(struct cluster *cluster, uint64_t away_before_ms)
 {
     struct disk_watch *disk = &cluster->disk;
     const struct tier *tier = cluster->shard->tier;
-    uint64_t now_ns = io_clock_ns(cluster->io), began_ns = now_ns;
+    uint64_t now_ns = cluster->consensus->now_ms * 1000000, began_ns = now_ns;
     for (uint32_t i = 0; tier != NULL && i < tier->reads.count; i++) {
         const struct cold_read *read = tier->reads.slots[i].read;
         if (!cold_read_is_done(read)) {
@@ -66,11 +66,10 @@ static uint64_t read_waited_ms(struct cluster *cluster)
     }
     if (began_ns != disk->read_began_ns) {
         disk->read_began_ns = began_ns;
-        disk->read_busy_ms = disk->busy_ms;
+        disk->read_away_ms = away_before_ms;
     }
-    disk->busy_ms = cluster->consensus->timing.busy_ms;
     uint64_t age_ms = MUTANT(MUT_STALLED_READ_UNWATCHED) ? 0 : (now_ns - began_ns) / 1000000;
-    return age_ms - min_u64(age_ms, disk->busy_ms - disk->read_busy_ms);
+    return age_ms - min_u64(age_ms, disk->away_ms - disk->read_away_ms);
 }
 
 static void state_log(const struct cluster *cluster, enum disk_state before, uint64_t for_ms)
@@ -102,11 +101,15 @@ static void note_unfit_members(struct cluster *cluster)
     }
 }
 
-void disk_watch_step(struct cluster *cluster)
+void disk_watch_step(struct cluster *cluster, uint64_t late_ms)
 {
     struct disk_watch *disk = &cluster->disk;
     uint64_t now_ms = cluster->consensus->now_ms;
-    uint64_t for_ms = max_u64(waited_ms(cluster), read_waited_ms(cluster));
+    uint64_t busy_ms = cluster->consensus->timing.busy_ms;
+    uint64_t away_before_ms = disk->away_ms;
+    disk->away_ms += max_u64(late_ms, busy_ms - disk->busy_ms);
+    disk->busy_ms = busy_ms;
+    uint64_t for_ms = max_u64(waited_ms(cluster), read_waited_ms(cluster, away_before_ms));
     enum disk_state before = disk->state;
     if (for_ms >= stall_ms(cluster)) {
         disk->state = DISK_STALLED;

@@ -34,11 +34,16 @@ struct disk_watch {
     uint64_t well_ms;  /* it counts as well again from then on */
     /* The oldest read of a cold value began at this time. */
     uint64_t read_began_ns;
-    /* Long commands had taken so much time at the last look, and at the one before that read. */
-    uint64_t busy_ms, read_busy_ms;
+    /* Long commands had taken so much time at the last look. */
+    uint64_t busy_ms;
+    /* The loop has been away for so long in all, in long commands or because the process did not
+     * run.  That time is not held against the disk. */
+    uint64_t away_ms;
+    /* This was `away_ms` at the look before that read. */
+    uint64_t read_away_ms;
 };
 
 /* "OK", "FULL", "STALLED" */
 const char *disk_state_name(enum disk_state state);
-/* A few times a second, of a member. */
-void disk_watch_step(struct cluster *cluster);
+/* A few times a second, of a member.  This call comes `late_ms` after it was due. */
+void disk_watch_step(struct cluster *cluster, uint64_t late_ms);

@@ -168,7 +168,7 @@ void coordinator_step(struct cluster *cluster)
     note_shortage(cluster);
     timing_measure(cluster->consensus);
     distances_step(cluster->distances, cluster, late_ms);
-    disk_watch_step(cluster);
+    disk_watch_step(cluster, late_ms);
     trouble_step(cluster);
     seek_step(cluster);
     rebalance_step(cluster);

@@ -9,6 +9,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/order.h"
 #include "base/spool.h"
 #include "io/log.h"
 #include "network/server/transaction.h"
@@ -125,7 +126,7 @@ void conn_release(struct conn *conn)
 {
     struct server *server = conn->server;
     bool is_kept = conn->socket != NULL || conn->is_in_pass || conn->info.owed > 0 ||
-                   server->reply_conn == conn;
+                   server->reply_conn == conn || conn->info.is_pinned;
     if (LIKELY(is_kept)) {
         return;
     }
@@ -191,6 +192,7 @@ void conn_kill(struct conn *conn)
     if (UNLIKELY(conn->receipts != NULL)) {
         receipts_close(conn);
     }
+    conn_report_activity(conn);
     io_close(server->io, conn->socket);
     conn->socket = NULL;
     conn_tell_waiter(conn);
@@ -908,6 +910,30 @@ struct conn_bytes conn_bytes(const struct conn *conn)
     return (struct conn_bytes){ .input = saturate_u32(conn_input_bytes(conn) + conn->fresh.size),
                                 .output = saturate_u32(conn_queued_bytes(conn)),
                                 .waiting = saturate_u32(conn->counted_waiting) };
+}
+
+uint64_t conn_requests_begun(const struct conn *conn)
+{
+    bool is_answering = conn->is_in_pass && conn->server->reply_conn == conn;
+    return conn->info.commands - min_u64(conn->info.commands, conn->in_hand + is_answering);
+}
+
+void conn_report_activity(struct conn *conn)
+{
+    const struct server_options *options = &conn->server->options;
+    const struct conn_info *info = &conn->info;
+    struct conn_activity *before = &conn->reported;
+    /* Requests that were taken may be given back. */
+    struct conn_activity now = { max_u64(conn_requests_begun(conn), before->requests),
+                                 info->bytes_in, info->bytes_out, info->run_ns };
+    if (options->on_activity != NULL && memcmp(&now, before, sizeof(now)) != 0) {
+        struct conn_activity news = { now.requests - before->requests,
+                                      now.bytes_in - before->bytes_in,
+                                      now.bytes_out - before->bytes_out,
+                                      now.run_ns - before->run_ns };
+        *before = now;
+        options->on_activity(options->owner, conn, &news);
+    }
 }
 
 struct conn_seen *conn_seen(struct conn *conn, uint32_t partition)

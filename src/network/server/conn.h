@@ -208,6 +208,9 @@ struct conn {
     size_t counted_blocked, counted_share;
     size_t counted_gaps, counted_requests; /* its part of the server's fields of these names */
     uint64_t moved_bytes, moved_ms; /* its traffic when it was last seen to move, and the time */
+
+    /* on_activity has been told so much in all. */
+    struct conn_activity reported;
 };
 
 _Static_assert(offsetof(struct conn, info) == 0, "conn_info casts the pointer");
@@ -318,8 +321,6 @@ void reserve_tick(struct server *server);
 
 /* Takes an accepted socket. */
 void conn_open(struct server *server, struct io_socket *socket, enum port_kind kind);
-/* Frees a detached connection when nothing keeps it any more: no pass, no answer, no ticket. */
-void conn_release(struct conn *conn);
 /* Frees the memory of a connection that is in no list. */
 void conn_free(struct conn *conn);
 /* Something arrived; true when a pass has begun. */

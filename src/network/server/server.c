@@ -258,6 +258,7 @@ static void conn_tick(struct conn *conn)
     uint64_t timeout_ms = server->options.idle_timeout_s * 1000;
     uint64_t idle_ms = server->now_ms - conn->info.active_ms;
     conn_reply_trim(conn);
+    conn_report_activity(conn);
     if (conn->info.order.has_met_pause && conn_is_gone(conn)) {
         conn_wake(conn); /* its write is dropped now, or clients that retry would fill the node */
     }

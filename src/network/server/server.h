@@ -44,6 +44,11 @@ struct spool;
 struct subscriber;
 struct transaction;
 
+/* What a connection has done. */
+struct conn_activity {
+    uint64_t requests, bytes_in, bytes_out, run_ns;
+};
+
 struct server_options {
     struct log *log; /* borrowed; NULL: none */
     uint32_t clients_max;
@@ -65,6 +70,8 @@ struct server_options {
     void (*on_named)(void *owner, struct conn *conn, struct slice name);
     /* The reply to a request with conn_info.reply_tag is complete, even if nobody reads it. */
     void (*on_tagged_reply)(void *owner, uint32_t tag, const struct reply *reply);
+    /* The connection has done this since the last call (conn_report_activity).  May be NULL. */
+    void (*on_activity)(void *owner, const struct conn *conn, const struct conn_activity *activity);
     void *owner;
     /* A connection with conn_info.subscriber is closed. */
     void (*on_subscriber_gone)(struct subscriber *subscriber);
@@ -436,9 +443,12 @@ struct conn_info {
     uint64_t pushes_behind;          /* conn_push */
     uint64_t created_ms, active_ms;
     uint64_t commands, bytes_in, bytes_out;
+    /* Its commands have run for so long, on whichever node.  The layers above add to this. */
+    uint64_t run_ns;
     const char *last_command;   /* static; NULL at first */
     const char *stream_command; /* static: the name of one whose reply never ends; or NULL */
-    char address[64], local_address[64];
+    /* The longest has 39 characters of IPv6 in brackets, a colon and five digits. */
+    char address[48], local_address[48];
     int descriptor;
     uint8_t port_kind;  /* enum port_kind */
     bool is_in_reserve; /* it is beyond maxclients (server_reserve.c) */
@@ -446,6 +456,8 @@ struct conn_info {
     bool is_reset;      /* by its client, whom no reply reaches any more */
     bool is_subscribed; /* it is never idle */
     bool has_channels;  /* it is in the class pubsub of client-output-buffer-limit */
+    /* See conn_pin. */
+    bool is_pinned;
     /* This is an enum conn_close. */
     uint8_t close;
     /* This is an enum conn_usage. */
@@ -486,6 +498,26 @@ static inline uint32_t conn_owed(const struct conn *conn)
 {
     return conn_state(conn)->owed;
 }
+/* Frees a closed connection unless something keeps it: a pass, an answer, a ticket or a pin. */
+void conn_release(struct conn *conn);
+/* Keeps a connection beyond its last answer, until conn_unpin.  Both allow NULL. */
+static inline void conn_pin(struct conn *conn)
+{
+    if (conn != NULL) {
+        conn_info(conn)->is_pinned = true;
+    }
+}
+static inline void conn_unpin(struct conn *conn)
+{
+    if (conn != NULL) {
+        conn_info(conn)->is_pinned = false;
+        conn_release(conn);
+    }
+}
+/* So many of its requests have begun, without those that wait in the same batch. */
+uint64_t conn_requests_begun(const struct conn *conn);
+/* Calls on_activity if there is news.  Housekeeping does that, and so does a close. */
+void conn_report_activity(struct conn *conn);
 struct conn_bytes {
     uint32_t input, output; /* queued */
     uint32_t waiting;       /* charged for the requests that are owed an answer */

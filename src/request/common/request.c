@@ -215,13 +215,33 @@ void request_note_unlogged(const struct request *read)
     order->unlogged = MUTANT(MUT_UNLOGGED_READ_PASSED) ? 0 : conn_tickets(read->conn);
 }
 
+static void meter_read(struct shard *shard, const struct request *request, bool is_part,
+                       uint64_t took_ns)
+{
+    if (is_part) {
+        struct call call = { .command = request->command,
+                             .argc = request->argc,
+                             .argv = request->argv };
+        answers_meter_part(&shard->answers, &request->asker, &call, shard->now_ms, took_ns);
+        return;
+    }
+    meter_one(shard->meter, request->command, request->argv, request->argc, request->conn,
+              shard->now_ms, took_ns);
+    if (request->has_asker) {
+        answers_charge_remote(&shard->answers, &request->asker, request->command, took_ns);
+    }
+}
+
 void read_now(struct dispatch *dispatch, struct request *request)
 {
     struct shard *shard = dispatch->shard;
     const struct command *command = request->command;
     bool is_part = request->place.is_known && (command->flags & COMMAND_KEYSPACE) != 0;
     bool is_metered = meter_times_alone(shard->meter, command) && !is_part;
-    uint64_t start_ns = is_metered ? io_clock_ns(shard->io) : 0;
+    /* The parts of this node's own clients are timed together (route/keyspace.c). */
+    bool is_timed =
+        is_metered || (is_part && request->has_asker && request->asker.kind == ASKER_REMOTE);
+    uint64_t start_ns = is_timed ? io_clock_ns(shard->io) : 0;
     struct reply *reply = request_reply_begin(dispatch, request);
     if (UNLIKELY(request->has_asker && request->asker.kind == ASKER_REMOTE) &&
         command_keeps_seed(command)) {
@@ -235,12 +255,11 @@ void read_now(struct dispatch *dispatch, struct request *request)
         reply->is_result = true;
         shard->answers.is_result = request->has_asker;
     }
+    if (is_timed) { /* The end of the reply may free the connection. */
+        meter_read(shard, request, is_part, io_clock_ns(shard->io) - start_ns);
+    }
     request_reply_end(dispatch, request, reply);
     request->has_run = !is_metered;
-    if (is_metered) {
-        meter_one(shard->meter, command, request->argv, request->argc, request->conn, shard->now_ms,
-                  io_clock_ns(shard->io) - start_ns);
-    }
 }
 
 struct late_request *request_late(const struct dispatch *dispatch, struct request *request)

@@ -31,6 +31,8 @@ struct front {
     struct busy_elsewhere busy;
     /* These kinds of requests wait: a set of enum bar (barring.h). */
     uint32_t bars;
+    /* The meter's held_ns had this value when the batch of requests began. */
+    uint64_t batch_held_ns;
     struct standstill standstill;
     struct spanning spanning;
     struct rates rates;    /* owned */

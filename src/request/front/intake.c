@@ -182,11 +182,19 @@ static void fetch_keys(const struct dispatch *dispatch, const struct request *ba
 static void meter_batch(struct dispatch *dispatch, const struct request *batch, uint32_t count,
                         uint64_t start_ns)
 {
-    uint64_t end_ns = 0;
-    for (uint32_t i = 0; i < count; i++) {
+    uint32_t i = 0;
+    while (i < count && !batch[i].has_run) {
+        i++;
+    }
+    if (i == count) {
+        return;
+    }
+    struct meter *meter = dispatch->shard->meter;
+    uint64_t took_ns = meter_without_holds(meter, dispatch->front->batch_held_ns,
+                                           io_clock_ns(dispatch->io) - start_ns);
+    for (; i < count; i++) {
         if (batch[i].has_run) {
-            end_ns = end_ns != 0 ? end_ns : io_clock_ns(dispatch->io);
-            meter_share(dispatch->shard->meter, batch[i].command, end_ns - start_ns, count);
+            meter_share(meter, batch[i].command, took_ns, count);
         }
     }
 }
@@ -198,6 +206,7 @@ static uint64_t batch_begin(struct dispatch *dispatch, const struct request *bat
     if (UNLIKELY(start_ns > dispatch->front->standstill.after_ns)) {
         standstill_look(dispatch, start_ns);
     }
+    dispatch->front->batch_held_ns = dispatch->shard->meter->held_ns;
     /* A lease is looked up at a time after the request arrived. */
     consensus_set_clock(dispatch->shard->consensus, start_ns);
     fetch_keys(dispatch, batch, count);

@@ -5,6 +5,7 @@
 
 #include "base/mutant.h"
 #include "base/order.h"
+#include "io/log.h"
 #include "meta/members.h"
 #include "request/front/front.h"
 
@@ -20,12 +21,21 @@ COLD static void find_closes(struct server *server)
     }
 }
 
+COLD static void note_pause(struct dispatch *dispatch, uint64_t paused_ns)
+{
+    dispatch->shard->meter->held_ns += paused_ns;
+    log_event(dispatch->log, LOG_WARN, "process_paused", LOG_U64("ms", paused_ns / 1000000),
+              LOG_STR("meaning", "the process did not run: it or its machine was paused, swapping "
+                                 "or short of CPU time"));
+}
+
 void standstill_look(struct dispatch *dispatch, uint64_t now_ns)
 {
     struct standstill *standstill = &dispatch->front->standstill;
     if (UNLIKELY(now_ns > standstill->after_ns) && standstill->after_ns != 0 &&
         dispatch->members->count > 1 && !MUTANT(MUT_STANDSTILL_UNSEEN)) {
         find_closes(dispatch->server);
+        note_pause(dispatch, now_ns - standstill->after_ns + STANDSTILL_NS);
     }
     *standstill = (struct standstill){ .after_ns = now_ns + STANDSTILL_NS };
 }

@@ -5,6 +5,8 @@
  * left here come before their closes, and would undo their later writes.  So those are dropped
  * (conn_drops).  A close that arrives after the node has woken comes too late for that.
  *
+ * The node also logs the standstill, and keeps it out of the times of its disk (meter.held_ns).
+ *
  * A long command is no standstill: the keepalive thread runs meanwhile, and says so.
  */
 #pragma once

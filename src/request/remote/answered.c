@@ -213,6 +213,12 @@ static bool answer_take(struct forward *forward, const struct forward_wire_answe
         return answer_take_whole(forward, kept, answer);
     case FORWARD_ANSWER_REPEATED:
         return answer_take_repeated(forward, kept, answer->resp);
+    case FORWARD_ANSWER_CHARGE:
+        answers_charge(forward->answers, &kept->request.asker, answer->version);
+        if (forward->answering_link == 0) {
+            answers_name_run(forward->answers, &kept->request.asker, answer->version);
+        }
+        return true;
     case FORWARD_ANSWER_PART:
     case FORWARD_ANSWER_LAST:
         break;

@@ -252,6 +252,7 @@ static void route_scan(struct dispatch *dispatch, struct request *request, const
 void route_keyspace(struct dispatch *dispatch, struct request *request, const bool *shown)
 {
     uint64_t start_ns = io_clock_ns(dispatch->io);
+    conn_pin(request->conn);
     if (request->command->id == COMMAND_ID_scan) {
         route_scan(dispatch, request, shown);
     } else {
@@ -260,4 +261,5 @@ void route_keyspace(struct dispatch *dispatch, struct request *request, const bo
     /* What other nodes do for it is not counted anywhere. */
     meter_one(dispatch->shard->meter, request->command, request->argv, request->argc, request->conn,
               dispatch->shard->now_ms, io_clock_ns(dispatch->io) - start_ns);
+    conn_unpin(request->conn);
 }

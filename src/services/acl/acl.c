@@ -74,11 +74,29 @@ static void log_in_by_certificate(void *owner, struct conn *conn, struct slice n
     }
 }
 
+static void count_activity(void *owner, const struct conn *conn,
+                           const struct conn_activity *activity)
+{
+    struct host *host = owner;
+    const struct conn_info *info = conn_state(conn);
+    const char *user = info->login.authenticated ? acl_user_of(host->acl, info)->name : "";
+    busiest_add(&host->meter->busiest, slice_from(user), info, activity);
+}
+
+/* The next user of a connection is not to pay for this one.  Its greeting may go to the next. */
+static void settle_activity(struct conn *conn)
+{
+    if (conn_info(conn)->usage != CONN_USAGE_NONE) {
+        conn_report_activity(conn);
+    }
+}
+
 void acl_follow_options(struct host *host)
 {
     struct server_options *options = server_options(host->server);
     options->on_named = host->acl->takes_certificates ? log_in_by_certificate : NULL;
     options->on_tagged_reply = audit_reply;
+    options->on_activity = count_activity;
     options->owner = host;
     options->auth_required = !acl_is_open(host->acl);
     options->is_default_checked = !acl_user_is_almighty(host->acl->default_user);
@@ -198,6 +216,7 @@ bool acl_log_in_named(struct host *host, struct conn *conn, struct slice name)
     if (!may_keep_listening(host->acl, acl_user_of(host->acl, info), user, info->subscriber)) {
         conn_close_after_reply(conn);
     }
+    settle_activity(conn);
     become(host->acl, info, user);
     info->login.authenticated = true;
     return true;
@@ -227,6 +246,7 @@ bool acl_log_in(struct host *host, struct conn *conn, struct slice name, struct 
 
 void acl_log_out(struct host *host, struct conn *conn)
 {
+    settle_activity(conn);
     become(host->acl, conn_info(conn), host->acl->default_user);
     conn_info(conn)->login.authenticated = acl_is_open(host->acl);
 }

@@ -116,5 +116,6 @@ void admin_client_describe(struct buffer *out, struct conn *conn, uint64_t now_m
     append_clean(out, buffer_slice(&info->settings.lib_name));
     buffer_append_text(out, " lib-ver=");
     append_clean(out, buffer_slice(&info->settings.lib_version));
-    buffer_append_byte(out, '\n');
+    buffer_printf(out, " tot-net-in=%" PRIu64 " tot-net-out=%" PRIu64 " tot-cmds=%" PRIu64 "\n",
+                  info->bytes_in, info->bytes_out, conn_requests_begun(conn));
 }

@@ -228,6 +228,7 @@ void config_resetstat_command(struct command_ctx *ctx)
     memset(host->meter->commands, 0, command_rows() * sizeof(*host->meter->commands));
     host->meter->errors = (struct error_stats){ .total = 0 };
     host->meter->spanning = (struct span_prefixes){ 0 };
+    busiest_deinit(&host->meter->busiest);
     memset(host->samples, 0, sizeof(*host->samples));
     host->acl->auth_failures = 0;
     host->evicted_scripts_before = catalog_evicted(host->keyspace);

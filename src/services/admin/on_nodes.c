@@ -6,6 +6,7 @@
 #include "base/arena.h"
 #include "services/acl/acl.h"
 #include "services/admin/admin.h"
+#include "services/admin/topclients.h"
 #include "services/audit/audit.h"
 
 /* ── the clause ──────────────────────────────────────────────────────────────────────────────── */
@@ -79,18 +80,18 @@ static bool is_loading(struct host *host)
 }
 
 /* These commands ran on other nodes before frames named the caller.  CLUSTER REPORT is needed
- * during an upgrade, and by the status page, which has no user. */
+ * during an upgrade, and by the status page, which has no user and also asks for TOPCLIENTS. */
 static bool needs_no_caller(const struct command *command)
 {
     return command_container(command)->id == COMMAND_ID_fault ||
            command->run == cluster_report_command || command->id == COMMAND_ID_ratelimit ||
-           command->run == client_list_command;
+           command->run == client_list_command || command->id == COMMAND_ID_topclients;
 }
 
 bool on_applies(struct host *host, const struct command *command, uint32_t argc,
                 const struct slice *argv)
 {
-    return on_is_named(command, argc, argv) ||
+    return on_is_named(command, argc, argv) || command->id == COMMAND_ID_topclients ||
            (command->run == client_list_command && host->options.lists_all_clients &&
             !(argc > 2 && slice_equal_nocase(argv[2], "id")) && !is_loading(host));
 }
@@ -113,6 +114,20 @@ static bool target_find(struct command_ctx *ctx, struct slice name, struct on_pl
     }
     return plan->target == ON_SELF || needs_no_caller(ctx->command) ||
            !command_lacks(ctx, FEATURE_ASK_AS_FRAME);
+}
+
+/* Without the clause it is for the whole cluster. */
+static bool topclients_plan(struct command_ctx *ctx, struct on_plan *plan)
+{
+    if (!topclients_parse(ctx, &plan->query)) {
+        return false;
+    }
+    if (plan->target == ON_ALL_JOINED) {
+        plan->target = ON_ALL_SUMMED;
+        ctx->argc = TOPCLIENTS_PART_WORDS;
+        ctx->argv = topclients_part_words;
+    }
+    return true;
 }
 
 bool on_plan(struct command_ctx *ctx, struct on_plan *out)
@@ -142,7 +157,7 @@ bool on_plan(struct command_ctx *ctx, struct on_plan *out)
     if (on_is_named(command, ctx->argc, ctx->argv)) {
         return args_refuse(ctx, "ERR ON takes one node or ALL, at the end of the command");
     }
-    return true;
+    return command->id != COMMAND_ID_topclients || topclients_plan(ctx, out);
 }
 
 /* ── on the node that is asked ───────────────────────────────────────────────────────────────── */

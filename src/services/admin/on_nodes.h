@@ -10,10 +10,11 @@
 #pragma once
 
 #include "command/command.h"
+#include "services/meter/busiest.h"
 
 /* Whether the request has the clause, or an ON in the wrong place that its command would skip. */
 bool on_is_named(const struct command *command, uint32_t argc, const struct slice *argv);
-/* Whether a client's request needs on_plan: it names ON, or an option sends it to all nodes. */
+/* Whether a client's request needs on_plan: it names ON, or goes to all nodes without that. */
 bool on_applies(struct host *host, const struct command *command, uint32_t argc,
                 const struct slice *argv);
 
@@ -23,12 +24,15 @@ struct on_plan {
         ON_MEMBER,
         ON_ALL,        /* the reply maps the nodes' names to their replies */
         ON_ALL_JOINED, /* CLIENT LIST with `client-list cluster`: the reply is one list */
+        ON_ALL_SUMMED, /* TOPCLIENTS: the nodes reply with parts, which are added up */
     } target;
     uint32_t member; /* of ON_MEMBER, by position (host.h) */
     struct command_caller caller;
+    /* ON_ALL_SUMMED is to answer this. */
+    struct busiest_query query;
 };
 
-/* Takes the clause out of ctx's arguments.  False: an error was written. */
+/* Makes ctx's arguments those for each node, without the clause.  False: an error was written. */
 MUST_USE bool on_plan(struct command_ctx *ctx, struct on_plan *out);
 /* Whether this node runs what another one asks.  ctx->command may be NULL, and ctx->caller is NULL
  * before cluster version 0.4.  False: an error was written. */

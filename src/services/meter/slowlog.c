@@ -19,6 +19,13 @@
 
 enum { SLOWLOG_NOTE_BYTES = 48 }; /* "... (4294967295 more arguments)" */
 
+enum {
+    FOLD_SEARCHED = 16,  /* A wait looks among so many of the newest entries for one like it. */
+    FOLD_FROM_US = 1000, /* With a lower threshold, the operator wants to see every request. */
+    NAME_SEARCHED = 64,  /* slowlog_name_run looks at so many. */
+    RUNS_KEPT_MAX = 64,  /* Waits do not displace so many runs, or half of a shorter log. */
+};
+
 static void ring_grow(struct slowlog *log);
 static void drop_oldest(struct slowlog *log);
 
@@ -36,20 +43,83 @@ void slowlog_deinit(struct slowlog *log)
     log->capacity = 0;
 }
 
+/* The oldest entry has the position 0. */
+static struct slowlog_entry *entry_at(const struct slowlog *log, uint32_t position)
+{
+    return &log->ring[(log->first + position) % log->capacity];
+}
+
+static bool is_wait(const struct slowlog *log, const struct slowlog_entry *entry)
+{
+    return !slowlog_wants(log, entry->parts_us[PART_RUN]);
+}
+
+enum request_part slowlog_longest_part(const struct slowlog_entry *entry)
+{
+    enum request_part longest = PART_RUN;
+    for (enum request_part part = 0; part < REQUEST_PARTS; part++) {
+        longest = entry->parts_us[part] > entry->parts_us[longest] ? part : longest;
+    }
+    return longest;
+}
+
+/* The later wait is for the same thing, was half over when the earlier one ended, and is at most
+ * twice as long. */
+static bool waits_are_alike(const struct slowlog_entry *earlier, const struct slowlog_entry *later)
+{
+    return slowlog_longest_part(earlier) == slowlog_longest_part(later) &&
+           (earlier->groups > 1) == (later->groups > 1) && later->usec <= 2 * earlier->usec &&
+           later->time_ms - earlier->time_ms <= later->usec / 2000;
+}
+
+/* True: an entry of the log now stands for this one, too. */
+static bool fold(struct slowlog *log, const struct slowlog_entry *entry)
+{
+    if (log->slower_than_us < FOLD_FROM_US || !is_wait(log, entry)) {
+        return false;
+    }
+    for (uint32_t age = 0; age < log->count && age < FOLD_SEARCHED; age++) {
+        struct slowlog_entry *earlier = entry_at(log, log->count - 1 - age);
+        if (is_wait(log, earlier) && waits_are_alike(earlier, entry)) {
+            earlier->others++;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Drops the oldest wait, unless too many runs are older: then the oldest of those. */
+static void make_room(struct slowlog *log)
+{
+    uint32_t kept = log->count / 2 < RUNS_KEPT_MAX ? log->count / 2 : RUNS_KEPT_MAX;
+    uint32_t at = 0;
+    while (at <= kept && !is_wait(log, entry_at(log, at))) {
+        at++;
+    }
+    if (at <= kept) {
+        struct slowlog_entry wait = *entry_at(log, at);
+        for (; at > 0; at--) {
+            *entry_at(log, at) = *entry_at(log, at - 1);
+        }
+        *entry_at(log, 0) = wait;
+    }
+    drop_oldest(log);
+}
+
 void slowlog_put(struct slowlog *log, const struct slowlog_entry *entry)
 {
     ASSERT(entry->args->argc >= 1);
-    if (log->length_max == 0) {
+    if (log->length_max == 0 || fold(log, entry)) {
         mem_free(entry->args);
         return;
     }
     if (log->count == log->length_max) {
-        drop_oldest(log);
+        make_room(log);
     } else if (log->count == log->capacity) {
         ring_grow(log);
     }
     ASSERT(log->count < log->capacity);
-    struct slowlog_entry *place = &log->ring[(log->first + log->count++) % log->capacity];
+    struct slowlog_entry *place = entry_at(log, log->count++);
     *place = *entry;
     place->id = log->next_id++;
 }
@@ -69,11 +139,12 @@ void slowlog_entry_name(struct slowlog_entry *entry, const char *address, struct
 void slowlog_add(struct slowlog *log, const struct slowlog_record *record)
 {
     struct slowlog_entry entry = {
-        .time_s = record->time_s,
+        .time_ms = record->time_ms,
         .usec = record->usec,
         .groups = record->groups,
-        .parts_us[PART_RUN] = record->groups > 0 ? 0 : record->usec,
-        .parts_us[PART_FORWARD] = record->groups > 0 ? record->usec : 0,
+        .parts_us[PART_RUN] = record->run_usec,
+        .parts_us[PART_FORWARD] = record->usec - record->run_usec,
+        .lacks_args = record->lacks_args,
         .args = record->args,
     };
     slowlog_entry_name(&entry, record->address, record->client_name);
@@ -96,14 +167,36 @@ struct slowlog_entry *slowlog_find(struct slowlog *log, const struct slowlog_ent
     uint64_t newer = log->next_id - first_id;
     uint32_t count = log->count < searched ? log->count : searched;
     for (uint32_t age = newer < count ? (uint32_t)newer : count; age-- > 0;) {
-        struct slowlog_entry *entry =
-            &log->ring[(log->first + log->count - 1 - age) % log->capacity];
+        struct slowlog_entry *entry = entry_at(log, log->count - 1 - age);
         bool is_its = entry->address[0] == '\0' || strcmp(entry->address, like->address) == 0;
-        if (!entry->is_traced && is_its && args_equal(entry->args, like->args, name)) {
+        bool is_same = entry->lacks_args
+                           ? !is_wait(log, like) && slice_equal_nocase(entry->args->argv[0], name)
+                           : args_equal(entry->args, like->args, name);
+        if (!entry->is_traced && entry->id >= first_id && is_its && is_same) {
             return entry;
         }
     }
     return NULL;
+}
+
+void slowlog_name_run(struct slowlog *log, uint64_t least_us, uint64_t most_us, const char *address,
+                      struct slice client_name)
+{
+    for (uint32_t age = 0; age < log->count && age < NAME_SEARCHED; age++) {
+        struct slowlog_entry *entry = entry_at(log, log->count - 1 - age);
+        uint64_t run_us = entry->parts_us[PART_RUN];
+        if (entry->address[0] == '\0' && run_us >= least_us && run_us <= most_us) {
+            slowlog_entry_name(entry, address, client_name);
+            return;
+        }
+    }
+}
+
+void slowlog_prolong_newest(struct slowlog *log, uint64_t usec)
+{
+    ASSERT(log->count > 0);
+    struct slowlog_entry *entry = entry_at(log, log->count - 1);
+    entry->usec = entry->parts_us[PART_RUN] = usec;
 }
 
 void slowlog_reset(struct slowlog *log)
@@ -126,7 +219,7 @@ void slowlog_resize(struct slowlog *log, uint32_t length_max)
 const struct slowlog_entry *slowlog_at(const struct slowlog *log, uint32_t age)
 {
     ASSERT(age < log->count);
-    return &log->ring[(log->first + log->count - 1 - age) % log->capacity];
+    return entry_at(log, log->count - 1 - age);
 }
 
 static void ring_grow(struct slowlog *log)
@@ -134,7 +227,7 @@ static void ring_grow(struct slowlog *log)
     uint32_t capacity = log->capacity == 0 ? 16 : log->capacity * 2;
     struct slowlog_entry *ring = mem_zalloc(capacity * sizeof(*ring));
     for (uint32_t i = 0; i < log->count; i++) {
-        ring[i] = log->ring[(log->first + i) % log->capacity];
+        ring[i] = *entry_at(log, i);
     }
     mem_free(log->ring);
     log->ring = ring;

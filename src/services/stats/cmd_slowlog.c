@@ -54,7 +54,7 @@ static void entry_reply(struct reply *reply, const struct slowlog_entry *entry)
 {
     reply_array(reply, 6);
     reply_integer(reply, (int64_t)entry->id);
-    reply_integer(reply, (int64_t)entry->time_s);
+    reply_integer(reply, (int64_t)(entry->time_ms / 1000));
     reply_integer(reply, (int64_t)entry->usec);
     reply_array(reply, entry->args->argc);
     for (uint32_t i = 0; i < entry->args->argc; i++) {
@@ -67,7 +67,7 @@ static void entry_reply(struct reply *reply, const struct slowlog_entry *entry)
 /* What was not measured is null. */
 static void parts_reply(struct reply *reply, const struct slowlog_entry *entry)
 {
-    reply_map(reply, 4 + REQUEST_PARTS);
+    reply_map(reply, 5 + REQUEST_PARTS);
     reply_field_integer(reply, "id", entry->id);
     reply_text(reply, "command");
     reply_bulk(reply, entry->args->argv[0]);
@@ -81,4 +81,5 @@ static void parts_reply(struct reply *reply, const struct slowlog_entry *entry)
         }
     }
     reply_field_integer(reply, "groups", entry->groups > 0 ? entry->groups : 1);
+    reply_field_integer(reply, "others", entry->others);
 }

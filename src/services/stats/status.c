@@ -112,16 +112,13 @@ static void slow_write(struct reply *reply, const struct slowlog *log)
     for (uint32_t age = 0; age < count; age++) {
         const struct slowlog_entry *entry = slowlog_at(log, age);
         const struct command *command = command_resolve(entry->args->argc, entry->args->argv);
-        enum request_part longest = PART_RUN;
-        for (enum request_part part = 0; part < REQUEST_PARTS; part++) {
-            longest = entry->parts_us[part] > entry->parts_us[longest] ? part : longest;
-        }
-        reply_map(reply, 5);
+        reply_map(reply, 6);
+        reply_field_integer(reply, "others", entry->others);
         reply_field_integer(reply, "groups", entry->groups > 0 ? entry->groups : 1);
-        reply_field_text(reply, "part", request_part_name(longest));
+        reply_field_text(reply, "part", request_part_name(slowlog_longest_part(entry)));
         reply_field_text(reply, "command", command != NULL ? command->full_name : "");
         reply_field_integer(reply, "microseconds", entry->usec);
-        reply_field_integer(reply, "time", entry->time_s);
+        reply_field_integer(reply, "time", entry->time_ms / 1000);
     }
 }
 

@@ -34,6 +34,7 @@
 #include "io/io.h"
 #include "storage/wal/aof_segments.h"
 #include "storage/wal/aof_settle.h"
+#include "storage/wal/sync_times.h"
 
 #include <errno.h>
 
@@ -96,7 +97,6 @@ struct aof {
     uint64_t synced_sequence;
 
     struct io_file_op write_op;
-    uint64_t write_began_ns;
     uint64_t stalled_until_ns;
 
     struct io_file_op sync_op;
@@ -111,7 +111,8 @@ struct aof {
     int failure;
     bool sync_failed;
     const char *failure_what;
-    uint64_t writes, syncs, sync_last_us, sync_max_us;
+    uint64_t writes;
+    struct sync_times times;
 
     struct aof_segments segments;
 };
@@ -522,7 +523,7 @@ static void flight_start(struct aof *aof, uint64_t now_ns)
 static void write_submit(struct aof *aof, uint64_t now_ns)
 {
     aof->flight = FLIGHT_WRITING;
-    aof->write_began_ns = now_ns;
+    aof->times.write_began_ns = sync_times_clock(&aof->times, now_ns);
     aof->last_write_ns = now_ns;
     if (aof->segments.is_synchronous || write_is_a_copy(aof)) {
         (void)io_file_run(aof->io, &aof->write_op);
@@ -543,13 +544,9 @@ static bool write_is_a_copy(const struct aof *aof)
            !aof->is_being_read && !aof->is_off_loop;
 }
 
-static void count_sync(struct aof *aof, uint64_t began_ns, uint64_t now_ns)
+void aof_note_held(struct aof *aof, uint64_t held_ns)
 {
-    aof->syncs += 1;
-    aof->sync_last_us = now_ns > began_ns ? (now_ns - began_ns) / 1000 : 0;
-    if (aof->sync_last_us > aof->sync_max_us) {
-        aof->sync_max_us = aof->sync_last_us;
-    }
+    aof->times.held_ns = held_ns;
 }
 
 static void write_done(struct aof *aof, uint64_t now_ns)
@@ -573,7 +570,7 @@ static void write_done(struct aof *aof, uint64_t now_ns)
     aof->written_sequence = batch->end_sequence;
     if (batch->sync) {
         aof->synced_sequence = batch->end_sequence;
-        count_sync(aof, aof->write_began_ns, now_ns);
+        sync_times_add(&aof->times, aof->times.write_began_ns, now_ns);
     } else if (aof->end_note != NULL) {
         *aof->end_note = batch->end_sequence;
     }
@@ -609,6 +606,7 @@ static void sync_submit(struct aof *aof, int file, uint64_t covers, uint64_t now
     aof->sync_op = (struct io_file_op){ .kind = IO_FILE_SYNC, .file = file, .owner = aof };
     aof->sync_covers = covers;
     aof->sync_began_ns = now_ns;
+    aof->times.sync_began_ns = sync_times_clock(&aof->times, now_ns);
     aof->sync_busy = true;
     if (aof->segments.is_synchronous) {
         (void)io_file_run(aof->io, &aof->sync_op);
@@ -649,7 +647,7 @@ static void sync_done(struct aof *aof, uint64_t now_ns)
     if (aof->synced_sequence < aof->sync_covers) {
         aof->synced_sequence = aof->sync_covers;
     }
-    count_sync(aof, aof->sync_began_ns, now_ns);
+    sync_times_add(&aof->times, aof->times.sync_began_ns, now_ns);
 }
 
 static bool watermark_is_stale(const struct aof *aof)
@@ -901,9 +899,9 @@ struct aof_stats aof_stats(const struct aof *aof)
         .disk_bytes = aof_segments_disk_bytes(segments),
         .log_bytes = segments->closed_bytes + segments->current.used,
         .writes = aof->writes,
-        .syncs = aof->syncs,
-        .sync_last_us = aof->sync_last_us,
-        .sync_max_us = aof->sync_max_us,
+        .syncs = aof->times.count,
+        .sync_last_us = aof->times.last_us,
+        .sync_max_us = aof->times.max_us,
         .segment_number = segments->current.number,
         .segment_used_bytes = segments->current.used,
     };

@@ -65,8 +65,8 @@ TEST(nodes_say_each_for_itself_and_errors_as_well)
     struct prng prng;
     prng_init(&prng, 5);
     for (unsigned i = 0; i < 10; i++) {
-        struct gather *gather =
-            gather_nodes_new(&nobody, command_named("latency"), 2, names, /* is_joined= */ false);
+        struct gather *gather = gather_nodes_new(&nobody, command_named("latency"), 2, names,
+                                                 &(struct on_plan){ .target = ON_ALL });
         check_whole(gather, &prng, TEXTS("*1\r\n:5\r\n", "-UNKNOWN who knows\r\n"),
                     "%2\r\n$2\r\nn1\r\n*1\r\n:5\r\n$2\r\nn2\r\n-UNKNOWN who knows\r\n");
     }

@@ -669,7 +669,7 @@ static void answers_collect(struct machine *host)
             }
             struct op *op = &host->world->ops[answer.id - 1];
             CHECK_EQ(op->host, host->at);
-            if (answer.kind == FORWARD_ANSWER_REPEATED) {
+            if (answer.kind == FORWARD_ANSWER_REPEATED || answer.kind == FORWARD_ANSWER_CHARGE) {
                 continue; /* It only announces the answer that follows. */
             }
             CHECK(answer.kind == FORWARD_ANSWER_WHOLE || answer.kind == FORWARD_ANSWER_REFUSED);

@@ -605,6 +605,17 @@ bool asker_drops(const struct asker *asker, struct conn_wait wait)
     return world->ops[asker->client.ticket].has_left;
 }
 
+/* No command runs here, so nothing is charged. */
+void answers_charge(struct answers *answers, const struct asker *asker, uint64_t run_ns)
+{
+    (void)answers, (void)asker, (void)run_ns;
+}
+
+void answers_name_run(struct answers *answers, const struct asker *asker, uint64_t charged_ns)
+{
+    (void)answers, (void)asker, (void)charged_ns;
+}
+
 void answer_drop(const struct asker *asker)
 {
     (void)asker;

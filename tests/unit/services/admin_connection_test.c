@@ -180,7 +180,7 @@ TEST(client_names)
             "-ERR Client names cannot contain spaces, newlines or special characters.\r\n");
     ANSWERS("CLIENT SETNAME \"a\\nb\"",
             "-ERR Client names cannot contain spaces, newlines or special characters.\r\n");
-    CONTAINS("CLIENT LIST", " lib-name=redis-py lib-ver=8.0.0\n");
+    CONTAINS("CLIENT LIST", " lib-name=redis-py lib-ver=8.0.0 tot-");
     char line[CLIENT_NAME_BYTES_MAX + 32];
     memset(line, 'x', sizeof(line));
     memcpy(line, "CLIENT SETNAME ", 15);
@@ -199,7 +199,8 @@ TEST(client_list)
     static const char one[] =
         "id=1 addr=127.0.0.1:5000 laddr=127.0.0.1:7001 fd=8 name= age=5 idle=0 flags=N db=0 sub=0 "
         "psub=0 ssub=0 multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 "
-        "omem=0 tot-mem=0 events=r cmd=NULL user=default redir=-1 resp=2 lib-name= lib-ver=\n";
+        "omem=0 tot-mem=0 events=r cmd=NULL user=default redir=-1 resp=2 lib-name= lib-ver= "
+        "tot-net-in=0 tot-net-out=0 tot-cmds=0\n";
     char wanted[512];
     (void)snprintf(wanted, sizeof(wanted), "$%zu\r\n%s\r\n", strlen(one), one);
     ANSWERS("CLIENT INFO", wanted);

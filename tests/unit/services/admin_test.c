@@ -582,8 +582,9 @@ TEST(slowlog_commands)
     ANSWERS("SLOWLOG GET", "*0\r\n");
     struct slice words[] = { slice_from("SET"), slice_from("k"), slice_from("v") };
     struct slowlog_record record = { .args = slowlog_args_new(words, 3),
-                                     .time_s = NOW_S,
+                                     .time_ms = NOW_S * UINT64_C(1000),
                                      .usec = 12345,
+                                     .run_usec = 12345,
                                      .address = "127.0.0.1:5000",
                                      .client_name = slice_from("bob") };
     slowlog_add(&f.fake.meter.slowlog, &record);

@@ -83,6 +83,16 @@ struct conn_bytes conn_bytes(const struct conn *conn)
     return (struct conn_bytes){ 0 };
 }
 
+uint64_t conn_requests_begun(const struct conn *conn)
+{
+    return conn->info.commands;
+}
+
+void conn_report_activity(struct conn *conn)
+{
+    (void)conn;
+}
+
 bool conn_is_encrypted(const struct conn *conn)
 {
     (void)conn;

@@ -119,7 +119,7 @@ static void answer_put(struct forward *forward, struct asking_link *link,
     size_t written = forward_wire_answer_write(answer, buffer_reserve(bytes, size));
     bytes->size += written;
     link->bytes += written;
-    if (UNLIKELY(link->credit != NULL)) {
+    if (UNLIKELY(link->credit != NULL) && answer->kind != FORWARD_ANSWER_CHARGE) {
         forward_credit_return(link->credit, answer->id);
     }
     forward->has_news = true;
@@ -189,8 +189,29 @@ void forward_announce_repeated(struct forward *forward, uint64_t link, uint64_t 
     }
 }
 
+/* A charge goes ahead of its answer, after which the other node has forgotten the request. */
+COLD static void charges_take(struct forward *forward)
+{
+    struct buffer *charges = &forward->answers->charges;
+    bool is_on = feature_is_on(forward->dispatch->shard->keyspace.cluster_version, FEATURE_CHARGES);
+    struct passed_charge charge;
+    for (size_t at = 0; at < charges->size; at += sizeof(charge)) {
+        memcpy(&charge, charges->data + at, sizeof(charge));
+        struct forward_wire_answer answer = { .id = charge.request,
+                                              .kind = FORWARD_ANSWER_CHARGE,
+                                              .version = charge.run_ns };
+        if (is_on || charge.link == 0) {
+            answer_put(forward, forward_link_get(forward, charge.link), &answer);
+        }
+    }
+    charges->size = 0;
+}
+
 void forward_answers_take(struct forward *forward)
 {
+    if (UNLIKELY(forward->answers->charges.size > 0)) {
+        charges_take(forward);
+    }
     struct passed_answer answer;
     size_t at = 0;
     while (answers_take_passed(forward->answers, &at, &answer)) {

@@ -33,6 +33,8 @@ struct txn_request {
     struct txn_request *previous, *next; /* of its connection, while they are not answered */
     struct batch *batch;
     uint64_t arrived_ns, seed;
+    /* Its runs on this node have taken so long, without their pauses. */
+    uint64_t run_ns;
     enum request_state state;
     /* This is its place among the requests of its connection, if it has one. */
     uint64_t ticket;

@@ -188,7 +188,7 @@ static void count_done(struct txns *txns, const struct txn_request *request)
     shard->delta.hits += request->delta.hits;
     shard->delta.misses += request->delta.misses;
     meter_spanning(shard->meter, record->command, record->argv, record->argc, record->conn,
-                   shard->now_ms, took_ns, groups);
+                   shard->now_ms, (struct spanning_time){ took_ns, request->run_ns, groups });
 }
 
 static void lane_moves(const struct txns *txns, const struct txn_request *request)

@@ -22,6 +22,7 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "db/room.h"
+#include "io/io.h"
 #include "io/linux/io_fiber.h"
 #include "partition/catalog_peers.h"
 #include "services/push/push.h"
@@ -475,7 +476,10 @@ bool run_request(struct workspace *workspace, struct txn_request *request)
     struct runner *runner = workspace->runner;
     ASSERT(runner->request == request);
     uint32_t copies = workspace->copies_count;
+    struct io *io = workspace->txns->shard->io;
+    uint64_t start_ns = io_clock_ns(io);
     runner_go_on(runner);
+    request->run_ns += io_clock_ns(io) - start_ns;
     request->calls_told = remote->calls_told;
     if (runner->is_paused) {
         return false;
