@@ -2,7 +2,7 @@
 # minidb-shrink COUNT HOST,HOST,... [OPTION ...] — drains the nodes of a StatefulSet whose numbers
 # are COUNT and above, the last one first, and ends when they have left.  It asks the first HOST
 # that answers, with the password in MINIDB_PASSWORD and these options of minidb-cli.  Interrupted,
-# it can be run again.
+# it can be run again.  It fails if a drain is refused because the other nodes have no room.
 #
 # The StatefulSet restarts a pod next, even while another one is down.  So the script succeeds only
 # when every member is alive and safe to stop, unless MINIDB_ALLOW_DEGRADED is yes.  It waits for
@@ -66,6 +66,11 @@ members() {
         { before = $0 }' <<<"$nodes"
 }
 
+# Prints what the moves wait for, after a colon, if they wait for room.
+waiting_for() {
+    ask MIGRATE STATUS | awk '/ needs room: / { print ": " $0; exit }' || true
+}
+
 # With fewer than three copies no stop is ever safe, and its owner has chosen that.
 has_spare_voters() {
     [ "$(members | wc -l)" -ge 3 ] &&
@@ -85,10 +90,10 @@ degradation() {
             return $status
         }
     fi
-    ask MIGRATE STATUS | awk '
+    ask MIGRATE STATUS | awk -v why="$(waiting_for)" '
         before == "running" || before == "waiting" { moves += $0; if (++seen == 2) exit }
         { before = $0 }
-        END { if (seen < 2 || moves > 0) print "partitions have yet to move" }'
+        END { if (seen < 2 || moves > 0) print "partitions have yet to move" why }'
 }
 
 trap 'exit 1' TERM INT # the first process of a container would not hear them
@@ -97,9 +102,11 @@ while look && read -r id membership < <(next_to_go) && [ -n "$id" ]; do
         say "a cluster cannot shrink below three nodes"
         exit 1
     elif [ "$membership" = DRAINING ]; then
-        say "$id is draining"
+        say "$id is draining$(waiting_for)"
     else
-        say "CLUSTER DRAIN $id: $(ask CLUSTER DRAIN "$id" || true)"
+        answer=$(ask CLUSTER DRAIN "$id" || true)
+        say "CLUSTER DRAIN $id: $answer"
+        [[ $answer != *"ERR not enough room"* ]] || exit 1
     fi
     sleep 1
 done

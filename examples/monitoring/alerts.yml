@@ -83,6 +83,38 @@ groups:
           summary: "{{ $labels.instance }} could not read a value from its disk"
           description: A member fetches the partition again, and a standalone node needs a restart. Check the disk.
 
+      - alert: MinidbNoRoomForReplicas
+        expr: max by (job) (minidb_memory_lacking_bytes and minidb_replicas_without_room > 0) > 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "Partitions lack a replica, and the nodes need {{ $value | humanize1024 }}B more memory for it"
+          description: One more failure can cost the majority. Add a node or raise the limits. MIGRATE STATUS says where.
+
+      - alert: MinidbNoDiskForReplicas
+        expr: max by (job) (minidb_disk_lacking_bytes and minidb_replicas_without_room > 0) > 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "Partitions lack a replica, and the nodes need {{ $value | humanize1024 }}B more disk space for it"
+          description: One more failure can cost the majority. Add a node or enlarge the disks. MIGRATE STATUS says where.
+
+      - alert: MinidbMovesWaitForRoom
+        expr: max by (job) (minidb_memory_lacking_bytes + minidb_disk_lacking_bytes and minidb_replicas_without_room == 0) > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Partitions cannot move, because the nodes lack {{ $value | humanize1024 }}B"
+          description: No replica is missing. MIGRATE STATUS says which node lacks room.
+
+      - alert: MinidbNodeTooSmall
+        expr: max by (job) (minidb_nodes_too_small) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Nodes that are too small to get any data: {{ $value }}"
+          description: Their logs say what they lack. Raise their limits, or lower their weights.
+
       # A cache lives at its limit. It is in trouble only when it has nothing left to evict.
       # With max-data the memory is meant to be full, so the data counts.
       - alert: MinidbMemoryNearLimit

@@ -325,6 +325,53 @@ tests:
       - { eval_time: 5m, alertname: MinidbHistoryForked, exp_alerts: *forked }
       - { eval_time: 7m, alertname: MinidbHistoryForked }
 
+  - name: replicas lack memory, then disk space, then only a drain waits, and a node is too small
+    interval: 1m
+    input_series:
+      - series: minidb_memory_lacking_bytes{job="db", instance="a"}
+        values: 0 3221225472x2 0x2 1048576x14 0
+      - series: minidb_disk_lacking_bytes{job="db", instance="a"}
+        values: 0x3 2147483648x2 0x15
+      - series: minidb_replicas_without_room{job="db", instance="a"}
+        values: 0 64x5 0x15
+      - series: minidb_nodes_too_small{job="db", instance="a"}
+        values: 0x9 1x9 0x2
+    alert_rule_test:
+      - { eval_time: 1m, alertname: MinidbNoRoomForReplicas }
+      - eval_time: 3m
+        alertname: MinidbNoRoomForReplicas
+        exp_alerts:
+          - exp_labels: { severity: page, job: db }
+            exp_annotations:
+              summary: Partitions lack a replica, and the nodes need 3GiB more memory for it
+              description: One more failure can cost the majority. Add a node or raise the limits. MIGRATE STATUS says where.
+      - { eval_time: 3m, alertname: MinidbNoDiskForReplicas }
+      - eval_time: 6m
+        alertname: MinidbNoDiskForReplicas
+        exp_alerts:
+          - exp_labels: { severity: page, job: db }
+            exp_annotations:
+              summary: Partitions lack a replica, and the nodes need 2GiB more disk space for it
+              description: One more failure can cost the majority. Add a node or enlarge the disks. MIGRATE STATUS says where.
+      - { eval_time: 12m, alertname: MinidbNoRoomForReplicas }
+      - { eval_time: 12m, alertname: MinidbMovesWaitForRoom }
+      - eval_time: 18m
+        alertname: MinidbMovesWaitForRoom
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: db }
+            exp_annotations:
+              summary: Partitions cannot move, because the nodes lack 1MiB
+              description: No replica is missing. MIGRATE STATUS says which node lacks room.
+      - eval_time: 18m
+        alertname: MinidbNodeTooSmall
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: db }
+            exp_annotations:
+              summary: "Nodes that are too small to get any data: 1"
+              description: Their logs say what they lack. Raise their limits, or lower their weights.
+      - { eval_time: 22m, alertname: MinidbMovesWaitForRoom }
+      - { eval_time: 22m, alertname: MinidbNodeTooSmall }
+
   - name: a node stops gaining for a minute, later for long, and then catches up
     interval: 1m
     input_series:

@@ -322,6 +322,12 @@ enum {
     MIGRATION_LEADER_BYTES = 128 << 20, /* in all: learners hold back what the log may forget */
     MIGRATION_GROUP_BYTES = 128 << 10,  /* of any group, so that empty ones count as well */
 
+    /* How full a move may make a node, in percent of its limits (sharding/fit.h). */
+    FIT_PERCENT = 90,
+    FIT_PASSING_PERCENT = 95, /* on the way to a share that fits */
+    FIT_BEGUN_PERCENT = 97,   /* before a copy that has begun is given up */
+    FIT_RETURN_PERCENT = 85,  /* for a node that was too small, so that it does not come and go */
+
     /* Links between nodes. */
     IO_NAMES_MAX = NODES_KNOWN_MAX + 48, /* names of machines whose addresses are remembered */
     PEER_HELLO_BYTES_MAX = 4096, /* every text escaped, and room for members of later versions */

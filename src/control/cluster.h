@@ -9,7 +9,7 @@
  *   moves/        moves replicas to their nodes, splits and merges groups, deletes what is left
  *   leaders/      transfers leadership
  *   clients/      tells other nodes what INFO, WATCH and SCRIPT KILL need
- *   status/       measures this node: readiness, load, the need for a split
+ *   status/       measures this node: readiness, load, room, the need for a split
  *   health/       detects failed nodes, bad disks and stuck replicas
  *   the rest      holds what several folders read, and two pure codecs
  *
@@ -46,12 +46,14 @@ struct config;
 struct consensus;
 struct coordinator;
 struct distances;
+struct footprints;
 struct forward;
 struct gossip;
 struct leader_hints;
 struct quorum;
 struct quorum_loss;
 struct index_waits;
+struct intake;
 struct io;
 struct joiner;
 struct leadership;
@@ -122,6 +124,8 @@ struct cluster {
     struct quorum *quorum;
     struct removal *removal;
     struct trouble *trouble;
+    struct footprints *footprints;
+    struct intake *intake;
     struct quorum_loss *loss;
     struct power_loss *power;
     struct census *census; /* NULL until INFO needs it */

@@ -21,6 +21,9 @@
  * of the setting independent follow likewise, with format 9.  The change that sets either or both
  * is the same, and a change of other settings may follow in its entry.
  *
+ * Then, while moves are forced: u8 format (10).  The change is that and a u8 1, or 0 to end it, and
+ * any other change may follow in its entry.
+ *
  * Last, if there is an assignment: u8 format (6), u16 partitions, u16 groups, u8 replicas of each,
  * and their places in the list, a byte each.  A count of 0 members then means 256.
  * A MEMBER_ADD that may go beyond 16 members is u8 format (6), u16 partitions, and the change.
@@ -43,6 +46,8 @@ enum {
     MANY_FORMAT = 6,
     REDELIVER_FORMAT = 8, /* 4 and 7 are of the users (user_list.c) */
     INDEPENDENT_FORMAT = 9,
+    FORCE_FORMAT = 10,
+    FORCE_BYTES = 1 + 1,
     TEXT_HEADER_BYTES = 1 + 2,
     TEXTS_BYTES_MAX = 2 * (TEXT_HEADER_BYTES + KEY_PATTERNS_BYTES_MAX),
     WAS_ON_DEMAND = 1 << 30,
@@ -58,7 +63,7 @@ enum {
     SETTING_UPGRADE = 255, /* the form of a setting, which release 0.2.0 passes over */
     MEMBERS_HEADER_BYTES = 1 + 3 * 8 + 2,
     MEMBERS_TAIL_BYTES_MAX = 1 + FIRST_SETTINGS * 8 + 1 + MEMBERS_GONE_MAX * 16 +
-                             LAYOUT_PART_BYTES + TEXTS_BYTES_MAX + ASSIGNMENT_HEADER_BYTES +
+                             LAYOUT_PART_BYTES + TEXTS_BYTES_MAX + 1 + ASSIGNMENT_HEADER_BYTES +
                              PARTITIONS_MAX * RAFT_VOTERS_MAX,
 };
 
@@ -157,9 +162,9 @@ bool members_is_gone(const struct members *members, uint64_t number, uint64_t in
 
 const char *member_state_name(enum member_state state)
 {
-    static const char *const names[] = { "ACTIVE", "DRAINING", "LEFT", "DOWN" };
+    static const char *const names[] = { "ACTIVE", "DRAINING", "LEFT", "DOWN", "UNDERSIZED" };
     ASSERT(state >= MEMBER_ACTIVE);
-    ASSERT(state <= MEMBER_DOWN);
+    ASSERT(state <= MEMBER_UNDERSIZED);
     return names[state - MEMBER_ACTIVE];
 }
 
@@ -284,6 +289,11 @@ void members_texts_encode(const struct text_settings *texts, struct buffer *out)
     out->size += (size_t)(texts_write(texts, to) - to);
 }
 
+void members_force_encode(bool is_forced, struct buffer *out)
+{
+    buffer_append(out, (const char[]){ FORCE_FORMAT, (char)is_forced }, FORCE_BYTES);
+}
+
 void members_upgrade_encode(uint8_t version, struct buffer *out)
 {
     char bytes[SETTINGS_CHANGE_HEADER_BYTES + SETTING_VALUE_BYTES] = {
@@ -344,14 +354,12 @@ static bool texts_change(struct members *members, struct slice body)
     return true;
 }
 
-bool members_apply(struct members *members, struct slice body, uint64_t index, uint64_t term)
+/* Returns false if the body is no change. */
+static bool change_apply(struct members *members, struct slice body)
 {
     enum member_change change;
     struct member member;
-    ASSERT(index > members->index);
-    ASSERT(term >= members->term);
     struct layout_step step;
-    uint64_t epoch = members->epoch;
     uint32_t partitions = 0;
     if (is_settings_change(body)) {
         settings_change(members, body);
@@ -361,10 +369,29 @@ bool members_apply(struct members *members, struct slice body, uint64_t index, u
         member_add(members, &member, partitions);
     } else if (body.size > 0 && body.data[0] == LAYOUT_FORMAT &&
                layout_step_read(slice_make(body.data + 1, body.size - 1), &step)) {
-        members->epoch += layout_step_apply(&step, epoch, &members->layout, &members->attempt);
-    } else if (!texts_change(members, body)) {
+        members->epoch +=
+            layout_step_apply(&step, members->epoch, &members->layout, &members->attempt);
+    } else {
+        return texts_change(members, body);
+    }
+    return true;
+}
+
+bool members_apply(struct members *members, struct slice body, uint64_t index, uint64_t term)
+{
+    ASSERT(index > members->index);
+    ASSERT(term >= members->term);
+    uint64_t epoch = members->epoch;
+    uint64_t inputs = targets_inputs(members);
+    bool has_force = body.size >= FORCE_BYTES && body.data[0] == FORCE_FORMAT;
+    const char *force = has_force ? take(&body, FORCE_BYTES) : NULL;
+    if ((force == NULL || body.size > 0) && !change_apply(members, body)) {
         return false;
     }
+    bool is_forced =
+        force != NULL ? force[1] != 0 : members->is_forced && targets_inputs(members) == inputs;
+    members->epoch += is_forced != members->is_forced && members->epoch == epoch;
+    members->is_forced = is_forced;
     if (members->epoch != epoch) { /* an attempt counts on who holds what */
         members->attempt = (struct layout_attempt){ .number = members->attempt.number };
         targets_assign(members);
@@ -442,12 +469,13 @@ static bool may_move(enum member_state from, enum member_state to)
 {
     switch (to) {
     case MEMBER_ACTIVE:
-        return from == MEMBER_DRAINING || from == MEMBER_DOWN;
+        return from == MEMBER_DRAINING || from == MEMBER_DOWN || from == MEMBER_UNDERSIZED;
     case MEMBER_DRAINING:
-        return from == MEMBER_ACTIVE || from == MEMBER_DOWN;
+        return from == MEMBER_ACTIVE || from == MEMBER_DOWN || from == MEMBER_UNDERSIZED;
     case MEMBER_LEFT:
         return from == MEMBER_DRAINING;
     case MEMBER_DOWN:
+    case MEMBER_UNDERSIZED:
         return from == MEMBER_ACTIVE;
     }
     UNREACHABLE();
@@ -584,7 +612,7 @@ static bool member_read(struct slice *left, struct member *out)
         return false;
     }
     return out->incarnation != 0 && out->weight >= 1 && out->weight <= RING_WEIGHT_MAX &&
-           out->state >= MEMBER_ACTIVE && out->state <= MEMBER_DOWN;
+           out->state >= MEMBER_ACTIVE && out->state <= MEMBER_UNDERSIZED;
 }
 
 static bool has_layout_part(const struct members *members)
@@ -700,8 +728,11 @@ static bool tail_read(struct slice *left, struct members *out)
         out->gone[i] = (struct member_gone){ load_u64(gone), load_u64(gone + 8) };
     }
     bool has_layout = left->size > 0 && left->data[0] == LAYOUT_FORMAT;
-    return (!has_layout || layout_part_read(left, out)) && texts_read(left, &out->settings.texts) &&
-           (left->size == 0 || assignment_read(left, out)) && settings_are_sane(&out->settings);
+    if ((has_layout && !layout_part_read(left, out)) || !texts_read(left, &out->settings.texts)) {
+        return false;
+    }
+    out->is_forced = left->size > 0 && left->data[0] == FORCE_FORMAT && take(left, 1) != NULL;
+    return (left->size == 0 || assignment_read(left, out)) && settings_are_sane(&out->settings);
 }
 
 void members_encode(const struct members *members, struct buffer *out)
@@ -725,6 +756,9 @@ void members_encode(const struct members *members, struct buffer *out)
         to = member_write(&members->items[i], to);
     }
     to = texts_write(&members->settings.texts, tail_write(members, to));
+    if (members->is_forced) {
+        *to++ = FORCE_FORMAT;
+    }
     to = assignment_write(members, to);
     ASSERT((size_t)(to - start) <= most);
     out->size += (size_t)(to - start);

@@ -8,6 +8,7 @@
  *
  *   joins -> ACTIVE -> DRAINING -> LEFT -> off the list        an operator's CLUSTER DRAIN
  *            ACTIVE -> DOWN -> ACTIVE                          dead for too long, and back
+ *            ACTIVE -> UNDERSIZED -> ACTIVE                    too small for a share, and enlarged
  *            any of them -> off the list                       an operator's CLUSTER FORGET
  *            another log under the same id                     its disk was wiped, or is a copy
  *
@@ -48,6 +49,8 @@ enum member_state {
     MEMBER_DRAINING, /* what it leads and holds moves away */
     MEMBER_LEFT,     /* it holds nothing any more, and stops */
     MEMBER_DOWN,     /* it was dead for too long: others hold what it held */
+    /* It has no data, and no room for a share (sharding/fit.h).  This needs cluster version 0.8. */
+    MEMBER_UNDERSIZED,
 };
 
 struct member {
@@ -74,7 +77,10 @@ struct members {
     uint32_t count;
     struct member items[MEMBERS_MAX]; /* as they joined: the placement depends on it */
     struct settings settings;
-    bool was_on_demand;  /* `groups` has been changed from that: one group stays where it lay */
+    bool was_on_demand; /* `groups` has been changed from that: one group stays where it lay */
+    /* An operator wants the groups where they are placed, whether they fit or not.  This ends with
+     * any change of that placement. */
+    bool is_forced;
     uint32_t partitions; /* 0 until there have been more than MEMBERS_MESH_MAX; from then on ... */
     struct assignment assignment; /* ... this says where groups belong */
     struct layout layout;
@@ -105,11 +111,16 @@ static inline const char *member_client_host(const struct member *member)
 {
     return member->client_host[0] != '\0' ? member->client_host : member->host;
 }
+/* Returns whether the others expect the member to run and to have clients. */
+static inline bool member_serves(const struct member *member)
+{
+    return member->state != MEMBER_LEFT && member->state != MEMBER_DOWN;
+}
 /* They differ in address, zone or weight. */
 bool member_is_elsewhere(const struct member *a, const struct member *b);
 /* True when this data directory's node was removed. */
 bool members_is_gone(const struct members *members, uint64_t number, uint64_t incarnation);
-/* "ACTIVE", "DRAINING", "LEFT", "DOWN" */
+/* "ACTIVE", "DRAINING", "LEFT", "DOWN", "UNDERSIZED" */
 const char *member_state_name(enum member_state state);
 /* False when there are not enough others to place on: none would be left, or just two, of which
  * one alone would acknowledge writes that three acknowledge now. */
@@ -138,6 +149,8 @@ void members_settings_encode(const struct setting_value *values, uint32_t count,
                              struct buffer *out);
 /* Nothing if none is set.  Else such a body by itself, or the beginning of one. */
 void members_texts_encode(const struct text_settings *texts, struct buffer *out);
+/* Such a body, or the beginning of one.  It sets `is_forced` after the change that follows. */
+void members_force_encode(bool is_forced, struct buffer *out);
 /* The body of a META entry that raises the cluster version. */
 void members_upgrade_encode(uint8_t version, struct buffer *out);
 /* The body of a META entry that is a step towards another layout. */

@@ -75,7 +75,13 @@ static enum member_state state_due(const struct members *members, const struct r
         others_fit(members, facts, at) >= roster_fewest(members)) {
         return MEMBER_DOWN;
     }
-    if (state == MEMBER_DOWN && sight->is_alive && for_ms >= ROSTER_BACK_MS) {
+    if (state == MEMBER_ACTIVE && sight->is_alive && facts[at].is_too_small &&
+        others_fit(members, facts, at) >= roster_fewest(members)) {
+        return MEMBER_UNDERSIZED;
+    }
+    bool may_return =
+        state == MEMBER_DOWN || (state == MEMBER_UNDERSIZED && facts[at].is_large_enough);
+    if (may_return && sight->is_alive && for_ms >= ROSTER_BACK_MS) {
         return MEMBER_ACTIVE;
     }
     return state == MEMBER_DRAINING && facts[at].is_free ? MEMBER_LEFT : state;

@@ -10,6 +10,8 @@
  *             take over what it held: so it is never said of so many that partitions get fewer
  *             replicas by it
  *   ACTIVE    a DOWN member has been alive again for a while
+ *   UNDERSIZED  an ACTIVE member without data says that it is too small for its share, and enough
+ *             others live, as for DOWN; it is ACTIVE again when it says that it has room
  *   LEFT      no group names a DRAINING member any more
  *   removed   a member has LEFT for some time
  *
@@ -31,7 +33,9 @@ enum {
 struct roster_fact {
     bool is_alive, is_dead; /* neither: nobody knows */
     bool is_free;           /* it drains, holds nothing, and no group names it or will */
-    bool has_said;          /* `now` is what it says of itself */
+    /* It has no data, and has said that it is too small.  Or it has said that it is not. */
+    bool is_too_small, is_large_enough;
+    bool has_said; /* `now` is what it says of itself */
     struct member now;
 };
 
@@ -56,6 +60,9 @@ struct roster_change {
     uint32_t settings_count; /* MEMBER_SETTING: each once; at least one, or a text is set */
     struct setting_value settings[SETTINGS_COUNT];
     struct text_settings texts;
+    /* The moves that follow are to go ahead whether they fit or not, or that is to end.  With this,
+     * MEMBER_SETTING may change no setting. */
+    enum roster_force { FORCE_NONE, FORCE_BEGIN, FORCE_END } force;
 };
 
 /* Others of the list that must be ACTIVE and alive before one becomes DOWN. */

@@ -162,6 +162,34 @@ void targets_deinit(struct targets *targets)
     *targets = (struct targets){ .epoch = 0 };
 }
 
+/* With fewer than three members, each holds everything (members_target). */
+bool targets_hold(const struct targets *targets, uint32_t partition, uint64_t node)
+{
+    const struct placement *placement = &targets->placement;
+    bool all_hold = placement->members_count < MEMBERS_SAFE;
+    uint32_t count = all_hold ? placement->members_count : placement->replicas_count;
+    for (uint32_t i = 0; i < count; i++) {
+        if (placement->nodes[all_hold ? i : placement->replicas[partition][i]] == node) {
+            return true;
+        }
+    }
+    return false;
+}
+
+uint64_t targets_inputs(const struct members *members)
+{
+    uint64_t hash = members->settings.values[SETTING_GROUPS] << 8 |
+                    members->settings.values[SETTING_REPLICATION_FACTOR];
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct member *member = &members->items[i];
+        if (member->state == MEMBER_ACTIVE) {
+            hash = hash_key(slice_from(member->zone), hash + member->incarnation);
+            hash = hash_key(slice_from(member->id), hash + member->weight);
+        }
+    }
+    return hash;
+}
+
 /* The setting is fixed long before there are many members. */
 static uint32_t factor_of(const struct members *members)
 {

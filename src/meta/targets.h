@@ -30,6 +30,10 @@ struct targets {
 void targets_follow(struct targets *targets, const struct members *members, uint32_t partitions,
                     uint32_t replication_factor);
 void targets_deinit(struct targets *targets);
+/* Returns whether the node is to hold the partition. */
+bool targets_hold(const struct targets *targets, uint32_t partition, uint64_t node);
+/* Returns a hash of the members and settings from which the placement follows. */
+uint64_t targets_inputs(const struct members *members);
 
 /* For members.c: the list gets its table; the table follows a change of the list. */
 void targets_begin_assigning(struct members *members, uint32_t partitions);

@@ -12,13 +12,16 @@
 #include "base/duration.h"
 #include "base/key_patterns.h"
 #include "base/list.h"
+#include "base/mem.h"
 #include "base/text.h"
 #include "control/health/liveness.h"
 #include "control/leaders/leadership.h"
 #include "control/membership/roster_step.h"
+#include "control/moves/forecast.h"
 #include "control/moves/move_wait.h"
 #include "control/moves/rebalance.h"
 #include "control/recovery/quorum_loss.h"
+#include "control/status/intake.h"
 #include "io/log.h"
 #include "node/node.h"
 #include "replication/consensus.h"
@@ -40,11 +43,45 @@ static enum host_change refused(struct buffer *error, const char *text)
     return HOST_CHANGE_REFUSED;
 }
 
-static enum host_change propose(struct cluster *cluster, enum member_change change,
-                                const struct member *member)
+static enum host_change propose(struct cluster *cluster, const struct roster_change *change)
 {
-    struct roster_change proposal = { .change = change, .member = *member };
-    return roster_propose(cluster, &proposal) ? HOST_CHANGE_OK : HOST_CHANGE_BUSY;
+    if (!roster_propose(cluster, change)) {
+        return HOST_CHANGE_BUSY;
+    }
+    if (change->force == FORCE_BEGIN) {
+        log_event(cluster->log, LOG_WARN, "moves_forced",
+                  LOG_STR("meaning", "data now moves to nodes whether it fits there or not"));
+    }
+    return HOST_CHANGE_OK;
+}
+
+/* Below this cluster version no move waits for room, so there is nothing to force. */
+static enum roster_force force_if(const struct cluster *cluster, bool is_forced)
+{
+    return is_forced && feature_is_on(cluster->meta.cluster_version, FEATURE_FORCED_MOVES)
+               ? FORCE_BEGIN
+               : FORCE_NONE;
+}
+
+/* Returns false, and writes the error, if the data would not fit after the change. */
+static bool has_room_for(struct cluster *cluster, const struct roster_change *change,
+                         bool may_evict, struct buffer *error)
+{
+    CLEANUP(buffer_free) struct buffer body = { 0 };
+    CLEANUP(buffer_free) struct buffer why = { 0 };
+    if (change->force == FORCE_BEGIN ||
+        !feature_is_on(cluster->meta.cluster_version, FEATURE_FOOTPRINTS)) {
+        return true;
+    }
+    roster_change_encode(change, &body);
+    if (forecast_fits(cluster, buffer_slice(&body), may_evict, &why)) {
+        return true;
+    }
+    buffer_printf(error,
+                  "ERR not enough room: to stay within %d%%, %.*s. Raise that, add a node or "
+                  "delete data, or repeat the command with FORCE",
+                  FIT_PERCENT, (int)why.size, why.data);
+    return false;
 }
 
 /* ── CLUSTER FORGET ──────────────────────────────────────────────────────────────────────────── */
@@ -112,23 +149,28 @@ static enum host_change host_forget(struct cluster *cluster, uint32_t at, struct
         return refused(error, two_left);
     }
     log_event(cluster->log, LOG_INFO, "forget_asked", LOG_STR("node", member->id));
-    return propose(cluster, MEMBER_REMOVE, member);
+    return propose(cluster, &(struct roster_change){ .change = MEMBER_REMOVE, .member = *member });
 }
 
 /* ── CLUSTER DRAIN ───────────────────────────────────────────────────────────────────────────── */
 
-static enum host_change host_drain(struct cluster *cluster, uint32_t at, bool is_cancelled,
+static enum host_change host_drain(struct cluster *cluster, uint32_t at, enum host_drain how,
                                    struct buffer *error)
 {
     ASSERT(at < cluster->members.count);
     struct member member = cluster->members.items[at];
+    bool is_cancelled = how == HOST_DRAIN_CANCEL;
+    struct roster_change change = { .change = MEMBER_STATE,
+                                    .member = member,
+                                    .force = force_if(cluster, how == HOST_DRAIN_FORCE) };
+    change.member.state = is_cancelled ? MEMBER_ACTIVE : MEMBER_DRAINING;
     if (member.state == MEMBER_LEFT) {
         return refused(error, "ERR that node has left already");
     }
     if (is_cancelled && member.state != MEMBER_DRAINING) {
         return refused(error, "ERR that node is not being drained");
     }
-    if (!is_cancelled && member.state == MEMBER_DRAINING) {
+    if (!is_cancelled && member.state == MEMBER_DRAINING && change.force == FORCE_NONE) {
         return HOST_CHANGE_OK;
     }
     if (!is_cancelled && !members_can_spare(&cluster->members, &member)) {
@@ -136,10 +178,13 @@ static enum host_change host_drain(struct cluster *cluster, uint32_t at, bool is
                                   ? "ERR no other node could take over; add one first"
                                   : two_left);
     }
+    if (!is_cancelled && member.state == MEMBER_ACTIVE &&
+        !has_room_for(cluster, &change, /* may_evict= */ true, error)) {
+        return HOST_CHANGE_REFUSED;
+    }
     log_event(cluster->log, LOG_INFO, "drain_asked", LOG_STR("node", member.id),
               LOG_BOOL("cancel", is_cancelled));
-    member.state = is_cancelled ? MEMBER_ACTIVE : MEMBER_DRAINING;
-    return propose(cluster, MEMBER_STATE, &member);
+    return propose(cluster, &change);
 }
 
 /* ── CLUSTER MEET ────────────────────────────────────────────────────────────────────────────── */
@@ -248,6 +293,18 @@ static void host_moves(struct cluster *cluster, struct host_moves *out)
     if (out->running + out->waiting > 0) {
         move_wait_write(cluster, out->waiting_for, sizeof(out->waiting_for));
     }
+    struct shortage shortage = intake_shortage(cluster);
+    out->memory_lacking = shortage.memory_bytes;
+    out->disk_lacking = shortage.disk_bytes;
+    out->replicas_without_room = shortage.replicas;
+    out->nodes_too_small = shortage.small_nodes;
+}
+
+static enum host_change host_force_moves(struct cluster *cluster)
+{
+    struct roster_change change = { .change = MEMBER_SETTING, .force = force_if(cluster, true) };
+    return cluster->members.count < 2 || change.force == FORCE_NONE ? HOST_CHANGE_DONE
+                                                                    : propose(cluster, &change);
 }
 
 static enum host_failover host_failover(struct cluster *cluster, uint32_t partition, int32_t member)
@@ -387,8 +444,26 @@ static bool setting_parse(const struct slice *pair, uint32_t partitions,
     return true;
 }
 
+/* A merge and a higher replication factor do.  Other settings may relieve a full cluster. */
+static bool asks_for_room(struct cluster *cluster, const struct roster_change *change)
+{
+    uint32_t factor = cluster_targets(cluster)->replication_factor;
+    uint32_t partitions = cluster->meta.partitions;
+    struct members *list = mem_alloc(sizeof(*list));
+    *list = cluster->members;
+    for (uint32_t i = 0; i < change->settings_count; i++) {
+        list->settings.values[change->settings[i].setting] = change->settings[i].value;
+    }
+    uint32_t groups = members_groups_wanted(list, partitions, factor);
+    bool asks = list->settings.values[SETTING_REPLICATION_FACTOR] > factor ||
+                (groups < layout_groups(&list->layout, partitions) &&
+                 groups != members_groups_wanted(&cluster->members, partitions, factor));
+    mem_free(list);
+    return asks;
+}
+
 static enum host_change host_settings_set(struct cluster *cluster, const struct slice *pairs,
-                                          uint32_t count, struct buffer *error)
+                                          uint32_t count, bool is_forced, struct buffer *error)
 {
     struct roster_change change = { .change = MEMBER_SETTING };
     for (uint32_t i = 0; i < count; i += 2) {
@@ -433,7 +508,12 @@ static enum host_change host_settings_set(struct cluster *cluster, const struct 
                 ? "ERR this node is standalone; use CONFIG SET redeliver"
                 : "ERR this node is standalone; set cluster options after another node has joined");
     }
-    return roster_propose(cluster, &change) ? HOST_CHANGE_OK : HOST_CHANGE_BUSY;
+    change.force = force_if(cluster, is_forced);
+    if (asks_for_room(cluster, &change) &&
+        !has_room_for(cluster, &change, /* may_evict= */ false, error)) {
+        return HOST_CHANGE_REFUSED;
+    }
+    return propose(cluster, &change);
 }
 
 void host_patterns_follow(struct node *node)
@@ -469,7 +549,7 @@ static enum host_change host_events_set(struct cluster *cluster, uint32_t classe
         .settings = { { SETTING_KEYSPACE_EVENTS, classes | SETTING_IS_SET } },
         .settings_count = 1,
     };
-    return roster_propose(cluster, &change) ? HOST_CHANGE_OK : HOST_CHANGE_BUSY;
+    return propose(cluster, &change);
 }
 
 const struct host_control host_control = {
@@ -485,6 +565,7 @@ const struct host_control host_control = {
     .move_next = host_move_next,
     .moves = host_moves,
     .rebalance = leadership_rebalance,
+    .force_moves = host_force_moves,
     .setting_name = host_setting_name,
     .setting_get = host_setting_get,
     .settings_set = host_settings_set,

@@ -579,6 +579,7 @@ static void housekeeping(struct node *node, uint64_t now_ns)
     audit_tick(&node->audit, shard->timer_ms);
     note_disk_full(node);
     free_space_tick(&node->free_space, node->io, now_ns);
+    node->cluster.disk.free_bytes = free_space_bytes(&node->free_space);
     node_tls_tick(node, now_ns);
     note_faults(node);
     upgrade_step(&node->cluster);

@@ -388,6 +388,7 @@ void node_open_pipeline(struct node *node)
         if (node->config->appendonly) {
             free_space_start(&node->free_space, node->io, node->config->data_dir);
         }
+        node->cluster.disk.free_bytes = free_space_bytes(&node->free_space);
         node->audit.log = node->log;
         audit_tick(&node->audit, node->shard.timer_ms);
         host_users_init(node);

@@ -554,7 +554,7 @@ static void follow_links(struct relay *relay)
         const struct member *member = &relay->members->items[i];
         struct relay_node *node = relay_node_of(relay, member->number, /* may_add= */ false);
         bool is_linked = node != NULL && node->to.is_open && node->from.is_open;
-        bool is_there = member->state == MEMBER_ACTIVE || member->state == MEMBER_DRAINING;
+        bool is_there = member_serves(member);
         if (are_many && node != NULL) {
             is_linked = peers_is_there(relay->peers, member->number);
             lacks_listener |= is_there && relay_lacks_listener(node);

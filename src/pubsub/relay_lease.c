@@ -42,7 +42,7 @@ static bool listens_to_most(struct relay *relay)
     for (uint32_t i = 0; i < relay->members->count; i++) {
         const struct member *member = &relay->members->items[i];
         const struct relay_node *node = relay_node_of(relay, member->number, /* may_add= */ false);
-        if (node != NULL && (member->state == MEMBER_ACTIVE || member->state == MEMBER_DRAINING)) {
+        if (node != NULL && member_serves(member)) {
             heard += node->from.is_open;
             expected++;
         }

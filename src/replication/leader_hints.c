@@ -153,7 +153,9 @@ uint64_t leader_hints_full_member(const struct leader_hints *hints,
         uint64_t node = members->members[i].node;
         bool counts =
             node == self || !members_are_many(hints->members) || peers_is_there(hints->peers, node);
-        if (counts &&
+        /* What a node says of its memory is not about the disk that it has replaced. */
+        const struct member *listed = members_find(hints->members, node);
+        if (counts && (listed == NULL || listed->incarnation == members->members[i].incarnation) &&
             leader_hints_is_full(node == self ? hints->memory_percent
                                               : leader_hints_held(hints, node).memory_percent)) {
             return node;

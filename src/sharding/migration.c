@@ -9,9 +9,9 @@
 
 const char *migration_phase_name(enum migration_phase phase)
 {
-    static const char *const names[MIGRATION_PHASES] = { "settled",   "queued",  "copying",
-                                                         "switching", "leaving", "absent",
-                                                         "unsafe",    "indexing" };
+    static const char *const names[MIGRATION_PHASES] = { "settled",   "queued",   "copying",
+                                                         "switching", "leaving",  "absent",
+                                                         "unsafe",    "indexing", "no_room" };
     ASSERT(phase < MIGRATION_PHASES);
     return names[phase];
 }
@@ -157,7 +157,7 @@ static bool come(const struct migration *migration, struct migration_budget *bud
             continue;
         }
         *out_absent = *out_absent || !node->is_alive;
-        if (node->is_alive && step->count < RAFT_PEERS_MAX &&
+        if (node->is_alive && !node->may_lack_room && step->count < RAFT_PEERS_MAX &&
             budget_allows(budget, node->node, cost_of(migration))) {
             budget_take(budget, node->node, cost_of(migration));
             next_add(step, node, /* votes= */ false);
@@ -240,6 +240,57 @@ static void swap(const struct migration *migration, struct migration_step *step)
     }
     step->action = MIGRATION_CHANGE;
 }
+
+/* ── nodes without room ──────────────────────────────────────────────────────────────────────── */
+
+/* Returns the voter that is to go and had best stay, or NULL.  A wiped disk never stays. */
+static struct migration_node *stand_in(struct migration *migration)
+{
+    struct migration_node *best = NULL;
+    uint32_t best_rank = 0;
+    for (uint32_t i = 0; i < migration->count; i++) {
+        struct migration_node *node = &migration->nodes[i];
+        uint32_t rank = 1u + 2u * node->is_alive + !node->is_leaving;
+        bool has_successor = false;
+        for (uint32_t other = 0; other < migration->count; other++) {
+            has_successor |= other != i && migration->nodes[other].node == node->node;
+        }
+        if (node->votes && !node->should_vote && !has_successor && rank > best_rank) {
+            best = node;
+            best_rank = rank;
+        }
+    }
+    return best;
+}
+
+bool migration_narrow(struct migration *migration)
+{
+    uint32_t voters = 0, wanted = 0, future = 0;
+    bool is_narrowed = false;
+    for (uint32_t i = 0; i < migration->count; i++) {
+        struct migration_node *node = &migration->nodes[i];
+        voters += node->votes;
+        wanted += node->should_vote;
+        if (node->lacks_room && !node->votes && node->should_hold) {
+            node->should_hold = node->should_vote = false;
+            is_narrowed = true;
+        }
+        future += node->should_vote;
+    }
+    for (struct migration_node *node; future < wanted && (node = stand_in(migration)) != NULL;) {
+        node->should_hold = node->should_vote = true;
+        future++;
+    }
+    /* Two voters would stop at the death of either, so a second one waits for the third. */
+    for (uint32_t i = 0; voters == 1 && future == 2 && wanted > 2 && i < migration->count; i++) {
+        struct migration_node *node = &migration->nodes[i];
+        node->should_hold |= node->votes;
+        node->should_vote = node->votes;
+    }
+    return is_narrowed;
+}
+
+/* ── the next step ───────────────────────────────────────────────────────────────────────────── */
 
 void migration_next(const struct migration *migration, struct migration_budget *budget,
                     struct migration_step *out_step)

@@ -14,6 +14,8 @@
  *   - A change of voters begins only when, of those who vote after it, a majority lives and has
  *     caught up: the group can commit right after it, and never gives up its last good copies.
  *   - A node is never added that does not answer: it would use up the budget and gain nothing.
+ *   - A node is added only when it has said that it has room.  If it has none, a voter that was to
+ *     go stays in its place, and the rest of the move goes ahead (migration_narrow).
  *   - Learners on their way to one node hold at most MIGRATION_NODE_BYTES of groups together, or
  *     there is only one; those of one leader at most MIGRATION_LEADER_BYTES, or there is only one.
  *     The list of members is moved with a budget of its own (control/moves/rebalance.c).
@@ -39,6 +41,10 @@ struct migration_node {
     bool should_hold, should_vote; /* in the end */
     bool is_alive;                 /* it answers */
     bool is_ready;                 /* it has all but the newest entries; of nodes that hold it */
+    /* The node is to come, and has said that it has no room.  Or it has said nothing so far. */
+    bool lacks_room, may_lack_room;
+    /* The node is to leave the cluster, and not only this group. */
+    bool is_leaving;
 };
 
 struct migration {
@@ -75,6 +81,7 @@ enum migration_phase {
     MIGRATION_ABSENT,   /* a node that should hold it does not answer */
     MIGRATION_UNSAFE,   /* of those who should vote too few live and have caught up */
     MIGRATION_INDEXING, /* they build their search indexes (control/moves/index_wait.h) */
+    MIGRATION_NO_ROOM,  /* a node that should hold it has no room for it */
     MIGRATION_PHASES,
 };
 
@@ -91,6 +98,8 @@ struct migration_step {
 
 /* "settled", "queued", ... */
 const char *migration_phase_name(enum migration_phase phase);
+/* Changes the goal to one without the nodes that lack room.  Returns whether there are any. */
+bool migration_narrow(struct migration *migration);
 /* Adds what the group has under way.  To be done for all groups of a leader, before migration_next
  * for any. */
 void migration_count(const struct migration *migration, struct migration_budget *budget);

@@ -4,9 +4,11 @@
  * The first byte chooses: hints, groups asked for, groups that are gone, a report.  What is read is
  * sane, and says the same when it is written and read again.
  */
+#include "control/health/footprint_wire.h"
 #include "control/health/report_wire.h"
 #include "control/removal_wire.h"
 #include "replication/leader_hints_wire.h"
+#include "sharding/group_number.h"
 
 #include "base/assert.h"
 #include "base/mem.h"
@@ -90,6 +92,21 @@ static void gone_read(struct slice left)
     }
 }
 
+static void footprint_read(struct slice body)
+{
+    struct footprint_report report;
+    if (!footprint_report_read(body, PARTITIONS, &report)) {
+        return;
+    }
+    (void)footprint_verdict_find(report.verdicts, /* group= */ 1);
+    for (struct group_sizes sizes; footprint_sizes_next(&report.sizes, PARTITIONS, &sizes);) {
+        uint32_t width = group_width(sizes.group);
+        ASSERT(width > 0 && group_first(sizes.group) + width <= PARTITIONS);
+        ASSERT(footprint_size_at(&sizes, width - 1) <= FOOTPRINT_BYTES_MAX);
+    }
+    ASSERT(report.sizes.size == 0);
+}
+
 static void report_again(struct slice body)
 {
     struct report report;
@@ -104,6 +121,7 @@ static void report_again(struct slice body)
         ASSERT(verdict.state <= MEMBERSHIP_LEFT);
     }
     hints_read(report.hints);
+    footprint_read(report.footprint);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -124,6 +142,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         break;
     case 3:
         report_again(input);
+        footprint_read(input);
         break;
     default:
         gone_read(input);

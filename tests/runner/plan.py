@@ -122,7 +122,7 @@ LONG = names("""elastic elastic_clients gossip hosts install verify moving clien
 # nodes for KEYS and SCAN, its disks go back; `unit asan` asks for the map of slots:
 ELSEWHERE = names("hosting membership keyspace slot_port copies", "test_")
 # The sanitizer's allocator does not count what maxmemory limits.
-COUNTED = names("interface cache maxmemory standby victims demand copy_room tier", "test_")
+COUNTED = names("interface cache maxmemory standby victims demand copy_room tier room", "test_")
 # With asan in every run: what clients and files send in, and what no simulated client asks for.
 # The first need not run without it; the others also look at memory, which only jemalloc counts.
 ONLY_SANITIZED = names("commands dump library long_replies requests transactions users", "test_")
@@ -145,6 +145,7 @@ LIVES = {
     "cluster_sim": [seeds(50), "--points --quiet" + ("" if IS_SOAK else " --sixth")],
     "crash_sim": [seeds(60)],
     "isolation_sim": [seeds(78)],
+    "room_sim": [seeds(60)],
     "workload_sim": [seeds(100), f"4000008 {200 if IS_SOAK else 24}"],
 }
 # So the first tier lives others, and those that once ended badly.
@@ -160,6 +161,7 @@ FIRST_LIVES = {
     "crash_sim": ["501 20", *names("971049 971677", "", " 1")],
     # 31456, 41930: a GET and an MGET are sent again.  20738: a GET before a script is not.
     "isolation_sim": ["501 15", *names("20738 31456 41930", "", " 1")],
+    "room_sim": ["501 10"],
     # 1030020: a stream is replaced by an earlier state of itself, under a consumer.
     # 4520005: a read with wrong arguments loses its answer.
     "workload_sim": ["501 20", "4000000 8", "4520005 1",

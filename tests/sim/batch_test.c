@@ -264,6 +264,7 @@ TEST(a_disputed_partition_fails_only_its_own_reads)
         (void)snprintf(key, sizeof(key), "k%u", i);
         there += keyspace_partition(keyspace, slice_from(key)) == partition;
     }
+    stop_comparing(&scene.nodes); /* A comparison would end the dispute. */
     for (uint32_t i = 0; i < scene.nodes.count; i++) {
         shard_set_disputed(&scene.nodes.machines[i]->minidb->shard, partition, /* disputed= */ 1);
     }

@@ -9,7 +9,7 @@
 #include "request/exec/forward/forward.h"
 
 enum { LONG_CUT_MS = 12000, HEALING_MS = 5000 }; /* `request-timeout` is 5 s */
-enum { POPS_OF_ONE_GROUP = 5, SWEEPS_MAX = 3 };
+enum { POPS_OF_ONE_GROUP = 5, SWEEPS_MAX = 8 };
 enum { STEP_US_MAX = 150 }; /* a pop across groups is in doubt for only about one round trip */
 
 static const char *const pops[] = {

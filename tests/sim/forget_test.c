@@ -97,20 +97,34 @@ static bool is_joint_on(const struct several *nodes, const struct machine *machi
     return raft_config_is_joint(raft_config(replica_on(nodes, machine)->raft, &(uint64_t){ 0 }));
 }
 
+/* Stops when the leader has left the joint configuration, and both followers are still in it.  With
+ * some seeds the newcomer has not even got that far by then. */
+static struct several followers_left_joint(void)
+{
+    for (uint64_t seed = 1;; seed++) {
+        ASSERT(seed <= 20);
+        struct several nodes = several_with(seed, 4, (const char *const[]){ "groups", "1", NULL });
+        cut_off(&nodes, nodes.second);
+        wait_ms(&nodes, 10000);
+        CHECK(begins(ASK(nodes.leader, "CLUSTER", "FORGET", sim_node_name(nodes.second->node)),
+                     "+OK"));
+        for (uint32_t i = 0; i < 1000000 && !is_joint_on(&nodes, nodes.first); i++) {
+            pass(nodes.leader, SECOND / 100000, /* until_answer= */ false);
+        }
+        for (uint32_t i = 0; i < 1000000 && is_joint_on(&nodes, nodes.leader); i++) {
+            pass(nodes.leader, SECOND / 1000000, /* until_answer= */ false);
+        }
+        if (is_joint_on(&nodes, nodes.first) && is_joint_on(&nodes, nodes.outsider)) {
+            return nodes;
+        }
+        several_free(&nodes);
+    }
+}
+
 /* The outgoing half of the followers' configuration has no majority without the leader. */
 TEST(a_leader_must_not_stop_until_its_followers_know_that_the_forgotten_node_is_out)
 {
-    struct several nodes = several_with(3, 4, (const char *const[]){ "groups", "1", NULL });
-    cut_off(&nodes, nodes.second);
-    wait_ms(&nodes, 10000);
-    CHECK(begins(ASK(nodes.leader, "CLUSTER", "FORGET", sim_node_name(nodes.second->node)), "+OK"));
-    for (uint32_t i = 0; i < 1000000 && !is_joint_on(&nodes, nodes.first); i++) {
-        pass(nodes.leader, SECOND / 100000, /* until_answer= */ false);
-    }
-    for (uint32_t i = 0; i < 1000000 && is_joint_on(&nodes, nodes.leader); i++) {
-        pass(nodes.leader, SECOND / 1000000, /* until_answer= */ false);
-    }
-    CHECK(is_joint_on(&nodes, nodes.first) && is_joint_on(&nodes, nodes.outsider));
+    struct several nodes = followers_left_joint();
     struct buffer report = { 0 };
     char objection[48];
     self_report_write(&nodes.leader->minidb->cluster, &report);

@@ -166,6 +166,8 @@ TEST(a_drain_waits_for_builds_that_go_on)
         stop(nodes.outsider);
         option(nodes.outsider, ends[i][0], ends[i][1]);
         start(nodes.outsider);
+        /* A node without the memory for its index has no room for its share either. */
+        CHECK(i != 1 || begins(ASK(nodes.leader, "CLUSTER", "FORCE"), "+OK"));
         CHECK(outsider_gets_vote(&nodes));
         several_free(&nodes);
     }

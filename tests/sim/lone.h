@@ -148,7 +148,8 @@ static inline void pass(struct machine *machine, uint64_t ns, bool until_answer)
     while (sim_world_step(machine->world, until_ns, &turn)) {
         if (turn.node != NULL) {
             const struct machine *running = sim_node_owner(turn.node);
-            CHECK(node_run_once(running->minidb) > 0);
+            /* A process that is crashed within a file operation sees an error before it ends. */
+            CHECK(node_run_once(running->minidb) > 0 || !sim_node_is_up(turn.node));
         } else {
             (void)sim_client_recv(machine->client, &machine->answer);
             if (until_answer && is_whole(&machine->answer)) {

@@ -81,7 +81,8 @@ static inline void many_wait(struct many *many, uint64_t ms)
     }
 }
 
-static inline struct machine *many_add(struct many *many)
+/* The node has not been started yet. */
+static inline struct machine *many_prepare(struct many *many)
 {
     char name[16], host[24], zone[8];
     uint32_t at = many->count++;
@@ -104,7 +105,13 @@ static inline struct machine *many_add(struct many *many)
         option(machine, "seed", "10.0.0.1:8001,10.0.0.2:8001");
     }
     many->machines[at] = machine;
-    many_boot(many, at);
+    return machine;
+}
+
+static inline struct machine *many_add(struct many *many)
+{
+    struct machine *machine = many_prepare(many);
+    many_boot(many, many->count - 1);
     return machine;
 }
 

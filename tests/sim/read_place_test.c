@@ -416,7 +416,7 @@ TEST(a_repetition_that_has_waited_at_its_leader_is_announced)
     struct peers *peers = nodes.outsider->minidb->cluster.peers;
     forbid_relays(&nodes);
     CHECK(begins(ASK(nodes.outsider, "RPUSH", "q", "job"), ":1"));
-    put_off_comparing(&nodes); /* A comparison would end the halt. */
+    stop_comparing(&nodes); /* A comparison would end the halt. */
     send_unheard(&nodes, nodes.outsider, HIDDEN_PAIR, 30);
     replica->halt_index = replica->applied;
     send_text(nodes.leader, "RPOP q\r\nGET a\r\n");

@@ -221,6 +221,15 @@ static inline void put_off_comparing(const struct several *nodes)
     wait_ms(nodes, 2000); /* the sums of what was written last are compared */
 }
 
+/* No node looks for replicas to compare any more, not even after a write. */
+static inline void stop_comparing(const struct several *nodes)
+{
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        verify_on(nodes->machines[i])->next_ms = UINT64_MAX;
+    }
+    wait_ms(nodes, 100);
+}
+
 /* Says what it is instead. */
 static inline bool begins(const char *answer, const char *wanted)
 {

@@ -321,7 +321,7 @@ static void ask_to_drain(struct sim_machine *coordinator, const struct sim_machi
         sim_say(coordinator->sim, "%s: CLUSTER DRAIN %s", sim_node_name(coordinator->machine),
                 member->id);
         (void)host_control.drain(&node->cluster, (uint32_t)(member - node->cluster.members.items),
-                                 /* is_cancelled= */ false, &error);
+                                 HOST_DRAIN, &error);
     }
     buffer_free(&error);
 }
@@ -338,7 +338,8 @@ static void set_down_replace(struct sim *sim)
         coordinator->node->cluster.members.settings.values[SETTING_DOWN_REPLACE_AFTER] !=
             sim->plan.down_replace_s) {
         struct host *host = &coordinator->node->host;
-        (void)host->control->settings_set(host->cluster, pair, ARRAY_COUNT(pair), &error);
+        (void)host->control->settings_set(host->cluster, pair, ARRAY_COUNT(pair),
+                                          /* is_forced= */ false, &error);
     }
     buffer_free(&error);
 }
@@ -354,7 +355,8 @@ void sim_members_regroup(struct sim *sim)
     if (coordinator != NULL) {
         struct host *host = &coordinator->node->host;
         sim_say(sim, "%s: groups %s", sim_node_name(coordinator->machine), value);
-        (void)host->control->settings_set(host->cluster, pair, ARRAY_COUNT(pair), &error);
+        (void)host->control->settings_set(host->cluster, pair, ARRAY_COUNT(pair),
+                                          /* is_forced= */ false, &error);
     }
     buffer_free(&error);
 }

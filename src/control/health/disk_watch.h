@@ -29,6 +29,8 @@ enum disk_state {
 
 struct disk_watch {
     enum disk_state state;
+    /* The node measures its free space (node/free_space.h).  It is negative if it is not known. */
+    int64_t free_bytes;
     uint64_t durable;  /* the log was up to here when it was looked at last ... */
     uint64_t moved_ms; /* ... and since then */
     uint64_t well_ms;  /* it counts as well again from then on */

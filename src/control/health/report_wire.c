@@ -6,13 +6,14 @@
 #include "base/assert.h"
 #include "base/endian.h"
 
-enum { FORMAT = 1, HEAD_BYTES = 44 };
+enum { FORMAT = 1, FORMAT_FOOTPRINT = 2, HEAD_BYTES = 44 };
 
 void report_write(const struct report *report, struct buffer *out)
 {
     ASSERT(report->version.size <= REPORT_VERSION_BYTES_MAX && report->health.size <= UINT16_MAX);
-    char head[HEAD_BYTES] = { FORMAT, (char)report->is_listening, (char)report->memory_percent,
-                              (char)report->version.size };
+    bool has_footprint = report->footprint.size > 0;
+    char head[HEAD_BYTES] = { has_footprint ? FORMAT_FOOTPRINT : FORMAT, (char)report->is_listening,
+                              (char)report->memory_percent, (char)report->version.size };
     store_u16(head + 4, (uint16_t)report->health.size);
     store_u16(head + 6, (uint16_t)(report->verdicts.size / REPORT_VERDICT_BYTES));
     store_u32(head + 8, report->rebalances);
@@ -22,6 +23,12 @@ void report_write(const struct report *report, struct buffer *out)
     store_u64(head + 36, report->incarnation);
     buffer_append(out, head, sizeof(head));
     buffer_append_slice(out, report->verdicts);
+    if (has_footprint) {
+        char size[4];
+        store_u32(size, (uint32_t)report->footprint.size);
+        buffer_append(out, size, sizeof(size));
+        buffer_append_slice(out, report->footprint);
+    }
     buffer_append_slice(out, report->version);
     buffer_append_slice(out, report->health);
     buffer_append_slice(out, report->hints);
@@ -37,10 +44,17 @@ static bool take(struct slice *left, size_t size, struct slice *out)
     return true;
 }
 
+static bool footprint_take(struct slice *left, struct slice *out)
+{
+    struct slice size;
+    return take(left, 4, &size) && take(left, load_u32(size.data), out) && out->size > 0;
+}
+
 bool report_read(struct slice bytes, struct report *out)
 {
     struct slice head;
-    if (!take(&bytes, HEAD_BYTES, &head) || head.data[0] != FORMAT ||
+    if (!take(&bytes, HEAD_BYTES, &head) ||
+        (head.data[0] != FORMAT && head.data[0] != FORMAT_FOOTPRINT) ||
         (uint8_t)head.data[3] > REPORT_VERSION_BYTES_MAX) {
         return false;
     }
@@ -56,6 +70,7 @@ bool report_read(struct slice bytes, struct report *out)
     };
     size_t verdicts = load_u16(head.data + 6);
     return take(&out->hints, verdicts * REPORT_VERDICT_BYTES, &out->verdicts) &&
+           (head.data[0] == FORMAT || footprint_take(&out->hints, &out->footprint)) &&
            take(&out->hints, (uint8_t)head.data[3], &out->version) &&
            take(&out->hints, load_u16(head.data + 4), &out->health);
 }

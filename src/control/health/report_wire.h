@@ -1,11 +1,12 @@
 /*
  * report_wire.h — what a member of a large cluster says to all others, as bytes.  Pure.
  *
- *   u8 format (1)   u8 1: it has subscribers   u8 memory, in percent   u8 size of the program's
+ *   u8 format       u8 1: it has subscribers   u8 memory, in percent   u8 size of the program's
  *   version   u16 size of the health report   u16 verdicts   u32 REBALANCE commands so far
  *   u64 term in which it leads the meta group, or 0   u64 when its process began (Unix ms)
  *   u64 incarnation of its log   u64 incarnation in gossip
  *   verdicts: u64 node, u64 incarnation of its log, u64 incarnation in gossip, u8 state
+ *   in format 2 (cluster version 0.8): u32 size, and its room and data (footprint_wire.h)
  *   the version   the health report (trouble_wire.h)   what it leads (leader_hints_wire.h)
  *
  * Read next: reports.h.
@@ -27,6 +28,8 @@ struct report {
     uint64_t identity, incarnation;
     struct slice verdicts; /* on neighbours that it doubts, or that stand in for dead ones */
     struct slice version, health, hints;
+    /* This is empty in format 1. */
+    struct slice footprint;
 };
 
 struct report_verdict {

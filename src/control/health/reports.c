@@ -11,6 +11,7 @@
 #include "base/version.h"
 #include "cluster/swim/neighbours.h"
 #include "control/cluster.h"
+#include "control/health/footprints.h"
 #include "control/health/gossip.h"
 #include "control/health/trouble.h"
 #include "io/io.h"
@@ -183,7 +184,8 @@ static void report_take(struct cluster *cluster, uint32_t place)
         return;
     }
     if (!leader_hints_take(cluster->hints, from, report.memory_percent, report.hints) ||
-        !trouble_take(cluster, from, report.health)) {
+        !trouble_take(cluster, from, report.health) ||
+        (report.footprint.size > 0 && !footprints_take(cluster, from, report.footprint))) {
         log_event(cluster->log, LOG_WARN, "bad_raft_frame", LOG_SELDOM,
                   LOG_STR("node", members_id(&cluster->members, from)));
     }
@@ -248,6 +250,7 @@ static void own_write(struct cluster *cluster)
         .verdicts = buffer_slice(&reports->verdicts),
         .version = slice_from(MINIDB_VERSION),
         .health = trouble_own(cluster),
+        .footprint = footprints_own(cluster),
     };
     report.hints = leader_hints_own(cluster->hints, &report.memory_percent);
     reports->bytes.size = 0;

@@ -6,8 +6,8 @@
  * and to those that it shares a group with.  Gossip watches the neighbours alone.  Two things are
  * flooded (flood.h):
  *
- *   a report of each member   what it leads, its health, and its verdicts on neighbours; anew
- *                             whenever that changes (report_wire.h)
+ *   a report of each member   what it leads, its health, its room, and its verdicts on neighbours;
+ *                             anew whenever that changes (report_wire.h)
  *   the meta group's state    who is not in that group takes it like a snapshot
  *
  * A member's state follows from the reports, so all come to the same.  A verdict counts until the

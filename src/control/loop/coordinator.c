@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "config/config.h"
 #include "control/cluster.h"
+#include "control/health/footprints.h"
 #include "control/health/gossip.h"
 #include "control/health/reports.h"
 #include "control/health/trouble.h"
@@ -17,6 +18,7 @@
 #include "control/membership/roster_step.h"
 #include "control/moves/rebalance.h"
 #include "control/moves/removal.h"
+#include "control/status/intake.h"
 #include "control/status/vitals.h"
 #include "io/log.h"
 #include "network/peer/peers.h"
@@ -111,6 +113,7 @@ void coordinator_members_changed(struct cluster *cluster)
 bool coordinator_on_peer_event(struct cluster *cluster, const struct peer_event *event)
 {
     return leader_hints_on_peer_event(cluster->hints, event) ||
+           footprints_on_peer_event(cluster, event) ||
            (event->kind == PEER_EVENT_FRAME &&
             (leadership_on_frame(cluster, event) || wait_replicas_on_frame(cluster->acks, event) ||
              removal_on_frame(cluster, event) || trouble_on_frame(cluster, event) ||
@@ -171,6 +174,7 @@ void coordinator_step(struct cluster *cluster)
     disk_watch_step(cluster, late_ms);
     trouble_step(cluster);
     seek_step(cluster);
+    intake_step(cluster, rebalance_leads_moves(cluster));
     rebalance_step(cluster);
     leadership_step(cluster);
     if (hellos_take_moved(cluster->hellos) || !are_many) {

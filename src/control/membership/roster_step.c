@@ -5,7 +5,9 @@
 
 #include "config/config.h"
 #include "control/cluster.h"
+#include "control/health/footprints.h"
 #include "control/health/liveness.h"
+#include "control/moves/rebalance.h"
 #include "io/log.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
@@ -32,6 +34,19 @@ static bool is_named(const struct cluster *cluster, uint64_t number)
     return false;
 }
 
+/* A group of which nothing is known may have it as a voter. */
+static bool may_vote_on_data(const struct cluster *cluster, uint64_t number)
+{
+    for (uint32_t i = 0; i + 1 < cluster->consensus->count; i++) {
+        const struct raft_config *config =
+            cluster_group_config(cluster, cluster->consensus->replicas[i]);
+        if (config == NULL || raft_config_is_voter(config, number)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void facts_gather(const struct cluster *cluster, struct roster_fact *facts)
 {
     for (uint32_t i = 0; i < cluster->members.count; i++) {
@@ -41,24 +56,37 @@ static void facts_gather(const struct cluster *cluster, struct roster_fact *fact
             member->state == MEMBER_DRAINING &&
             leader_hints_holds_nothing(cluster->hints, member->number, cluster->members.epoch) &&
             !is_named(cluster, member->number);
+        const struct footprint_report *room = footprints_of(cluster, member);
+        bool has_judged = room != NULL && room->has_judged;
         facts[i] = (struct roster_fact){
             .is_alive = state == NODE_ALIVE,
             .is_dead = state == NODE_DEAD,
             .is_free = is_free,
+            .is_too_small = has_judged && room->is_too_small && !cluster->members.is_forced &&
+                            !may_vote_on_data(cluster, member->number),
+            .is_large_enough = has_judged && !room->is_too_small,
         };
         facts[i].has_said = cluster_heard_at(cluster, member, &facts[i].now);
+    }
+}
+
+void roster_change_encode(const struct roster_change *change, struct buffer *out)
+{
+    if (change->force != FORCE_NONE) {
+        members_force_encode(change->force == FORCE_BEGIN, out);
+    }
+    members_texts_encode(&change->texts, out);
+    if (change->change != MEMBER_SETTING) {
+        members_change_encode(change->change, &change->member, out);
+    } else if (change->settings_count > 0) {
+        members_settings_encode(change->settings, change->settings_count, out);
     }
 }
 
 bool roster_propose(struct cluster *cluster, const struct roster_change *change)
 {
     struct buffer body = { 0 };
-    members_texts_encode(&change->texts, &body);
-    if (change->change != MEMBER_SETTING) {
-        members_change_encode(change->change, &change->member, &body);
-    } else if (change->settings_count > 0) {
-        members_settings_encode(change->settings, change->settings_count, &body);
-    }
+    roster_change_encode(change, &body);
     bool is_proposed =
         shard_propose_entry(cluster->shard, GROUP_META, ENTRY_META, buffer_slice(&body));
     buffer_free(&body);
@@ -90,6 +118,23 @@ static bool redeliver_next(const struct cluster *cluster, struct roster_change *
     return setting_text_from(slice_from(own), &out_change->texts.redeliver);
 }
 
+/* FORCE is meant for the moves of its time, and not for a split that comes a year later. */
+static bool force_end_next(struct cluster *cluster, struct roster_change *out_change)
+{
+    struct host_moves moves;
+    if (!cluster->members.is_forced || !cluster_decides_here(cluster)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < cluster->consensus->count; i++) {
+        if (cluster_group_config(cluster, cluster->consensus->replicas[i]) == NULL) {
+            return false;
+        }
+    }
+    rebalance_sum(cluster, &moves);
+    *out_change = (struct roster_change){ .change = MEMBER_SETTING, .force = FORCE_END };
+    return moves.running + moves.waiting == 0;
+}
+
 void roster_step(struct cluster *cluster)
 {
     const struct replica *meta = consensus_replica(cluster->consensus, GROUP_META);
@@ -104,7 +149,7 @@ void roster_step(struct cluster *cluster)
     roster_look(&cluster->roster, &cluster->members, facts, meta->term, now_ms);
     if ((roster_next(&cluster->roster, &cluster->members, facts,
                      cluster->config->replication_factor, now_ms, &change) ||
-         redeliver_next(cluster, &change)) &&
+         redeliver_next(cluster, &change) || force_end_next(cluster, &change)) &&
         roster_propose(cluster, &change)) {
         note(cluster, &change);
     }

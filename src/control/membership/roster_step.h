@@ -9,5 +9,7 @@ struct cluster;
 
 /* Does nothing unless this node leads the meta group. */
 void roster_step(struct cluster *cluster);
+/* Appends the body of the change's entry. */
+void roster_change_encode(const struct roster_change *change, struct buffer *out);
 /* Returns false if the meta group takes no entry now. */
 MUST_USE bool roster_propose(struct cluster *cluster, const struct roster_change *change);

@@ -7,6 +7,7 @@
 #include "control/health/liveness.h"
 #include "control/health/trouble.h"
 #include "control/moves/rebalance.h"
+#include "control/status/intake.h"
 #include "replication/consensus.h"
 
 #include <stdio.h>
@@ -40,6 +41,16 @@ static bool move_blame(const struct cluster *cluster, const struct move *move, c
     }
     for (uint32_t i = 0; i < move->to_count; i++) {
         if (node_blame(cluster, move->to[i], who, out, size)) {
+            return true;
+        }
+    }
+    for (uint32_t i = 0; i < move->to_count; i++) {
+        CLEANUP(buffer_free) struct buffer lack = { 0 };
+        if (intake_verdict_of(cluster, move->to[i], move->group) == INTAKE_REFUSED &&
+            intake_lack_write(cluster, move->to[i], &lack)) {
+            (void)snprintf(out, size,
+                           "%s needs room: %.*s; raise that, add a node, or send CLUSTER FORCE",
+                           who, (int)lack.size, lack.data);
             return true;
         }
     }

@@ -13,6 +13,7 @@
 #include "control/leaders/leadership.h"
 #include "control/moves/index_wait.h"
 #include "control/moves/move_states.h"
+#include "control/status/intake.h"
 #include "io/log.h"
 #include "partition/shard.h"
 #include "partition/snapshot/snapshot_transfer.h"
@@ -270,6 +271,23 @@ static bool awaits_comparison(struct cluster *cluster, const struct replica *rep
     return is_disputed(cluster, replica) || (!agree && comparison->steps++ < COMPARE_STEPS_MAX);
 }
 
+/* Returns whether some node lacks room, and is no longer part of the goal. */
+static bool room_consider(const struct cluster *cluster, const struct replica *replica,
+                          struct migration *migration)
+{
+    for (uint32_t i = 0; i < migration->count; i++) {
+        struct migration_node *node = &migration->nodes[i];
+        const struct member *member = members_find(&cluster->members, node->node);
+        enum intake_verdict verdict = node->should_hold && !node->votes
+                                          ? intake_verdict_of(cluster, node->node, replica->group)
+                                          : INTAKE_TAKEN;
+        node->lacks_room = verdict == INTAKE_REFUSED;
+        node->may_lack_room = verdict == INTAKE_OPEN;
+        node->is_leaving = member == NULL || member->state != MEMBER_ACTIVE;
+    }
+    return migration_narrow(migration);
+}
+
 /* ── steps ───────────────────────────────────────────────────────────────────────────────────── */
 
 static void change(struct cluster *cluster, struct replica *replica,
@@ -463,6 +481,15 @@ static void meta_next(const struct cluster *cluster, const struct replica *repli
     }
 }
 
+bool rebalance_leads_moves(const struct cluster *cluster)
+{
+    bool does = false;
+    for (uint32_t i = 0; i < cluster->consensus->count; i++) {
+        does |= cluster->moves->phases[i] != MIGRATION_SETTLED;
+    }
+    return does;
+}
+
 void rebalance_step(struct cluster *cluster)
 {
     const struct consensus *consensus = cluster->consensus;
@@ -489,10 +516,14 @@ void rebalance_step(struct cluster *cluster)
             index_wait_end(cluster->index_waits, i);
             continue; /* a joint configuration the leader leaves by itself */
         }
+        bool lacks_room = room_consider(cluster, replica, &migration);
         if (replica->group == GROUP_META && !MUTANT(MUT_MEMBERS_WAIT_FOR_DATA)) {
             meta_next(cluster, replica, &migration, &step);
         } else {
             migration_next(&migration, &budget, &step);
+        }
+        if (lacks_room && step.action == MIGRATION_DONE) {
+            step = (struct migration_step){ .action = MIGRATION_WAIT, .phase = MIGRATION_NO_ROOM };
         }
         bool swaps = step.action == MIGRATION_CHANGE && step.phase == MIGRATION_SWITCHING;
         if (UNLIKELY(is_disputed_by_learners(cluster, replica))) {
@@ -582,7 +613,7 @@ bool rebalance_next(struct cluster *cluster, uint32_t *at, struct move *out_move
 static bool is_waiting(const struct move *move)
 {
     return move->is_known && (move->phase == MIGRATION_QUEUED || move->phase == MIGRATION_ABSENT ||
-                              move->phase == MIGRATION_UNSAFE);
+                              move->phase == MIGRATION_UNSAFE || move->phase == MIGRATION_NO_ROOM);
 }
 
 void rebalance_sum(struct cluster *cluster, struct host_moves *out_sum)

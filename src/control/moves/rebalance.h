@@ -16,6 +16,7 @@
  *   LEAVING     A learner that is no longer wanted is removed, or a voter whose disk was replaced.
  *   ABSENT      The move waits for a new node that does not answer.
  *   UNSAFE      It waits because the new voters lack a sound majority, or replicas disagree.
+ *   NO_ROOM     It waits for a new node that has no room for the group (status/intake.h).
  *
  * The configuration is a move's only durable state, so any later leader continues it.  The phase is
  * derived anew at each tick, and after a failure or a new target any phase may follow any other.
@@ -50,6 +51,8 @@ void rebalance_free(struct rebalance *moves); /* NULL is allowed */
 /* The groups are others now. */
 void rebalance_regroup(struct cluster *cluster);
 
+/* Returns whether a group that this node leads was on the move at the last step. */
+bool rebalance_leads_moves(const struct cluster *cluster);
 /* One step of each group this node leads. */
 void rebalance_step(struct cluster *cluster);
 /* The groups that are not where they should be, one after the other: *at is 0 to begin. */

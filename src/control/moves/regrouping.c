@@ -10,6 +10,7 @@
 #include "base/mutant.h"
 #include "config/config.h"
 #include "control/cluster.h"
+#include "control/health/footprints.h"
 #include "control/health/liveness.h"
 #include "control/health/trouble.h"
 #include "control/moves/rebalance.h"
@@ -411,6 +412,31 @@ static void note_waiting(struct cluster *cluster, const struct member *member, c
     }
 }
 
+/* A node that is too small is about to be left out, and then the groups may be right as they are.
+ */
+static bool sizes_are_judged(const struct cluster *cluster)
+{
+    const struct members *members = &cluster->members;
+    uint32_t living = 0;
+    bool has_small_node = false;
+    if (!feature_is_on(cluster->meta.cluster_version, FEATURE_FOOTPRINTS) || members->is_forced) {
+        return true;
+    }
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct member *member = &members->items[i];
+        const struct footprint_report *room = footprints_of(cluster, member);
+        if (member->state != MEMBER_ACTIVE || liveness_of(cluster, member->number) != NODE_ALIVE) {
+            continue;
+        }
+        if (room == NULL || !room->has_judged) {
+            return false;
+        }
+        living++;
+        has_small_node |= room->is_too_small;
+    }
+    return !has_small_node || living <= roster_fewest(members);
+}
+
 /* As far as this node can see, clients would wait for a moment only. */
 static bool may_begin(struct cluster *cluster, uint32_t groups)
 {
@@ -445,7 +471,7 @@ static bool may_begin(struct cluster *cluster, uint32_t groups)
             return false;
         }
     }
-    return true;
+    return groups < groups_now(cluster) || sizes_are_judged(cluster);
 }
 
 static void begin(struct cluster *cluster)

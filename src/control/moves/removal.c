@@ -10,6 +10,7 @@
 #include "config/config.h"
 #include "control/cluster.h"
 #include "control/removal_wire.h"
+#include "control/status/intake.h"
 #include "io/io.h"
 #include "io/log.h"
 #include "network/peer/peers.h"
@@ -126,18 +127,12 @@ static uint64_t leader_of(const struct replica *replica)
 
 /* The list of members wants this node to hold the group: if it does not belong to it now, it will
  * in a moment (its log has just taken the place of another one), and what it holds saves fetching
- * that. */
+ * that.  But a copy for which it has no room has to go. */
 static bool is_wanted_here(struct cluster *cluster, const struct replica *replica)
 {
-    const struct placement *placement = &cluster_targets(cluster)->placement;
-    const struct member *self = members_find(&cluster->members, cluster->consensus->options.node);
-    bool is_wanted = placement->members_count < MEMBERS_SAFE && self != NULL &&
-                     self->state == MEMBER_ACTIVE; /* then everybody has everything */
-    for (uint32_t r = 0; r < placement->replicas_count && !is_wanted; r++) {
-        is_wanted = placement->nodes[placement->replicas[replica->first][r]] ==
-                    cluster->consensus->options.node;
-    }
-    return is_wanted;
+    uint64_t self = cluster->consensus->options.node;
+    return targets_hold(cluster_targets(cluster), replica->first, self) &&
+           intake_verdict_of(cluster, self, replica->group) != INTAKE_REFUSED;
 }
 
 /* The slots to be asked for now; how many. */

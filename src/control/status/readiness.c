@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "control/cluster.h"
 #include "control/health/liveness.h"
+#include "control/status/intake.h"
 #include "io/io.h"
 #include "io/log.h"
 #include "network/peer/peers.h"
@@ -249,11 +250,19 @@ static struct readiness_tally tally_make(struct cluster *cluster)
     return tally;
 }
 
+/* If the node waits for groups that it has no room for, this appends what it lacks. */
+static bool lacks_room(const struct cluster *cluster, struct buffer *out)
+{
+    return cluster->readiness.verdict == VERDICT_NO_VOTE &&
+           intake_lack_write(cluster, cluster->consensus->options.node, out);
+}
+
 static bool depends_on_others(const struct cluster *cluster)
 {
     enum readiness_verdict verdict = cluster->readiness.verdict;
     bool depends = verdict != VERDICT_BEHIND && verdict != VERDICT_NO_VOTE;
-    depends |= cluster->readiness.tally.partitions_down > 0;
+    CLEANUP(buffer_free) struct buffer lack = { 0 };
+    depends |= cluster->readiness.tally.partitions_down > 0 || lacks_room(cluster, &lack);
     for (uint32_t i = 0; !depends && verdict == VERDICT_NO_VOTE && i < cluster->members.count;
          i++) {
         const struct member *member = &cluster->members.items[i];
@@ -323,7 +332,12 @@ static bool is_stale(const struct readiness *readiness, uint64_t now_ms)
 
 bool readiness_check(const struct cluster *cluster, char reason[READINESS_REASON_BYTES])
 {
+    CLEANUP(buffer_free) struct buffer lack = { 0 };
     reason_write(&cluster->readiness, reason);
+    if (lacks_room(cluster, &lack)) {
+        (void)snprintf(reason, READINESS_REASON_BYTES, "no room for its share: %.*s",
+                       (int)lack.size, lack.data);
+    }
     if (cluster->is_stopping || is_stale(&cluster->readiness, clock_ms(cluster))) {
         (void)snprintf(reason, READINESS_REASON_BYTES, "%s",
                        cluster->is_stopping ? "stopping" : "catching up: the process was paused");

@@ -6,6 +6,7 @@
 #include "answer/ask.h"
 #include "config/config.h"
 #include "control/cluster.h"
+#include "control/health/footprints.h"
 #include "control/health/liveness.h"
 #include "control/health/trouble.h"
 #include "network/peer/peers.h"
@@ -102,6 +103,18 @@ static void fitness_write(const struct cluster *cluster, struct buffer *out)
         /* Readiness has a period of grace, for the sake of load balancers. */
         buffer_printf(out, "unfit has yet to catch up in %u of its groups\n",
                       cluster->readiness.tally.groups[STANDING_UNSURE]);
+    }
+}
+
+static void room_write(const struct cluster *cluster, struct buffer *out)
+{
+    const struct member *self = members_find(&cluster->members, cluster->consensus->options.node);
+    const struct footprint_report *room = self != NULL ? footprints_of(cluster, self) : NULL;
+    if (room != NULL && room->unreplicated > 0) {
+        buffer_printf(out, "lacks has no room for the missing replicas of %u partitions: ",
+                      room->unreplicated);
+        footprints_lack_write("it", &room->node.limit, &room->lack, out);
+        buffer_append_byte(out, '\n');
     }
 }
 
@@ -258,6 +271,7 @@ void self_report_write(const struct cluster *cluster, struct buffer *out)
     const struct consensus *consensus = cluster->consensus;
     buffer_printf(out, "partitions %u\n", consensus->partitions);
     fitness_write(cluster, out);
+    room_write(cluster, out);
     cuts_write(cluster, out);
     builds_write(cluster, out);
     for (uint32_t i = 0; i < consensus->count; i++) {

@@ -210,11 +210,22 @@ static uint64_t index_sum(const struct budget *budget, uint64_t node, bool only_
     return sum;
 }
 
+static bool holds_any_group(const struct consensus *consensus)
+{
+    bool holds = false;
+    for (uint32_t slot = 0; slot + 1 < consensus->count && !holds; slot++) {
+        holds = !consensus->replicas[slot]->is_vacant;
+    }
+    return holds;
+}
+
 /* Each member may fill all the room that is left, so that none removes anything too early.  What is
  * too much is taken from all partitions alike. */
 static uint64_t quota_for(const struct budget *budget, uint64_t node, uint64_t excess)
 {
-    if (budget->limit == 0) {
+    /* Groups may still name the disk that an empty node replaces, and must not shrink for it. */
+    if (budget->limit == 0 ||
+        (!holds_any_group(budget->shard->consensus) && !MUTANT(MUT_EMPTY_NODE_GIVES_QUOTA))) {
         return NO_QUOTA;
     }
     uint64_t bytes = shared_with(budget, node).quota_bytes;

@@ -179,10 +179,11 @@ static bool patterns_answer(struct command_ctx *ctx)
     return true;
 }
 
-/* CONFIG SET [CLUSTER] name value [name value ...]: all or nothing. */
+/* CONFIG SET [CLUSTER] name value [name value ...] [FORCE]: all or nothing. */
 void config_set_command(struct command_ctx *ctx)
 {
-    if (ctx->argc % 2 != 0 && args_is(ctx, 2, "cluster")) {
+    bool is_forced = ctx->argc >= 6 && args_is(ctx, ctx->argc - 1, "force");
+    if ((ctx->argc % 2 != 0 || is_forced) && args_is(ctx, 2, "cluster")) {
         admin_settings_set(ctx);
         return;
     }

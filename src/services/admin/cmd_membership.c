@@ -1,7 +1,7 @@
 /*
  * cmd_membership.c — who belongs to the cluster, and what all its nodes agree on: CLUSTER FORGET,
- * CLUSTER DRAIN, CLUSTER RECOVER, CLUSTER MEET, CLUSTER UPGRADE, CONFIG GET CLUSTER, CONFIG SET
- * CLUSTER.
+ * CLUSTER DRAIN, CLUSTER FORCE, CLUSTER RECOVER, CLUSTER MEET, CLUSTER UPGRADE, CONFIG GET CLUSTER,
+ * CONFIG SET CLUSTER.
  *
  * Most of it is decided by the leader of the cluster, who finds the nodes by their names: any other
  * node passes the command on (COMMAND_WAIT_LEADER) without looking at it.  One thing the node that
@@ -88,13 +88,15 @@ void cluster_forget_command(struct command_ctx *ctx)
     change_reply(ctx, host->control->forget(host->cluster, (uint32_t)at, &error), &error);
 }
 
-/* CLUSTER DRAIN node [CANCEL]: what it leads and holds moves away; then it leaves. */
+/* CLUSTER DRAIN node [CANCEL | FORCE]: what it leads and holds moves away; then it leaves. */
 void cluster_drain_command(struct command_ctx *ctx)
 {
     struct host *host = ctx->host;
     struct buffer error = { 0 };
-    bool is_cancelled = args_is(ctx, 3, "cancel");
-    if (ctx->argc > 4 || (ctx->argc == 4 && !is_cancelled)) {
+    enum host_drain how = args_is(ctx, 3, "cancel")  ? HOST_DRAIN_CANCEL
+                          : args_is(ctx, 3, "force") ? HOST_DRAIN_FORCE
+                                                     : HOST_DRAIN;
+    if (ctx->argc > 4 || (ctx->argc == 4 && how == HOST_DRAIN)) {
         (void)args_syntax_error(ctx);
         return;
     }
@@ -106,8 +108,16 @@ void cluster_drain_command(struct command_ctx *ctx)
         reply_error(ctx->reply, "ERR no other node could take over; add one first");
         return;
     }
-    change_reply(ctx, host->control->drain(host->cluster, (uint32_t)at, is_cancelled, &error),
-                 &error);
+    change_reply(ctx, host->control->drain(host->cluster, (uint32_t)at, how, &error), &error);
+}
+
+/* CLUSTER FORCE: the moves that wait for room go ahead. */
+void cluster_force_command(struct command_ctx *ctx)
+{
+    struct buffer error = { 0 };
+    if (is_decided_here(ctx)) {
+        change_reply(ctx, ctx->host->control->force_moves(ctx->host->cluster), &error);
+    }
 }
 
 /* CLUSTER RECOVER [node ...]: their disks are lost for good.  It needs no leader. */
@@ -215,12 +225,13 @@ void admin_settings_set(struct command_ctx *ctx)
 {
     struct host *host = ctx->host;
     struct buffer error = { 0 };
+    bool is_forced = ctx->argc % 2 == 0;
     ASSERT(ctx->argc >= 5);
-    ASSERT(ctx->argc % 2 == 1);
     if (!is_decided_here(ctx)) {
         return;
     }
     change_reply(ctx,
-                 host->control->settings_set(host->cluster, ctx->argv + 3, ctx->argc - 3, &error),
+                 host->control->settings_set(host->cluster, ctx->argv + 3,
+                                             ctx->argc - 3 - is_forced, is_forced, &error),
                  &error);
 }

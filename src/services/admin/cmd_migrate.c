@@ -58,7 +58,7 @@ void migrate_command(struct command_ctx *ctx)
     for (uint32_t at = 0; host->control->move_next(host->cluster, &at, &move);) {
         count++;
     }
-    reply_map(reply, 7);
+    reply_map(reply, 10);
     reply_field_integer(reply, "running", moves.running);
     reply_field_integer(reply, "waiting", moves.waiting);
     reply_field_integer(reply, "bytes_left", moves.bytes_left);
@@ -70,6 +70,9 @@ void migrate_command(struct command_ctx *ctx)
         move_reply(reply, host, &move);
     }
     reply_field_text(reply, "waiting_for", moves.waiting_for);
+    reply_field_integer(reply, "memory_lacking", moves.memory_lacking);
+    reply_field_integer(reply, "disk_lacking", moves.disk_lacking);
+    reply_field_integer(reply, "replicas_without_room", moves.replicas_without_room);
 }
 
 /* REBALANCE */

@@ -340,6 +340,27 @@ static void missing_write(const struct stop_node *node, struct slice of_leader, 
     buffer_append_byte(out, '\n');
 }
 
+static void sentence_write(const struct stop_node *node, struct slice rest, struct buffer *out)
+{
+    buffer_append_slice(out, buffer_slice(&node->name));
+    buffer_append_byte(out, ' ');
+    buffer_append_slice(out, rest);
+    buffer_append_byte(out, '\n');
+}
+
+/* Appends the lines of this kind from all reports, each as a sentence about its node. */
+static void lines_write(const struct stop_facts *facts, const char *kind, const char *prefix,
+                        struct buffer *out)
+{
+    for (uint32_t i = 0; i < facts->nodes_count; i++) {
+        struct slice report = buffer_slice(&facts->nodes[i].report);
+        for (struct slice line; line_next(&report, kind, &line);) {
+            buffer_append_text(out, prefix);
+            sentence_write(&facts->nodes[i], line, out);
+        }
+    }
+}
+
 bool stop_is_safe(const struct stop_facts *facts, struct slice node, struct buffer *why)
 {
     uint32_t stopping = node_find(facts, node);
@@ -367,6 +388,9 @@ bool stop_is_safe(const struct stop_facts *facts, struct slice node, struct buff
         buffer_printf(why, "and %u more\n", missing - MISSING_SHOWN);
     } else if (loses && missing == 0) {
         buffer_append_text(why, "a group needs three voters to spare one\n");
+    }
+    if (loses) {
+        lines_write(facts, "lacks", "", why);
     }
     return !loses && !is_unknown;
 }
@@ -420,14 +444,6 @@ static struct slice shared_build_find(const struct stop_facts *facts, uint32_t s
     return objection;
 }
 
-static void sentence_write(const struct stop_node *node, struct slice rest, struct buffer *out)
-{
-    buffer_append_slice(out, buffer_slice(&node->name));
-    buffer_append_byte(out, ' ');
-    buffer_append_slice(out, rest);
-    buffer_append_byte(out, '\n');
-}
-
 bool stop_spares_searches(const struct stop_facts *facts, struct slice node, struct buffer *why)
 {
     uint32_t stopping = node_find(facts, node);
@@ -447,11 +463,6 @@ bool stop_spares_searches(const struct stop_facts *facts, struct slice node, str
 
 void stop_notes_write(const struct stop_facts *facts, struct buffer *out)
 {
-    for (uint32_t i = 0; i < facts->nodes_count; i++) {
-        struct slice report = buffer_slice(&facts->nodes[i].report);
-        for (struct slice note; line_next(&report, "note", &note);) {
-            buffer_append_text(out, "note: ");
-            sentence_write(&facts->nodes[i], note, out);
-        }
-    }
+    lines_write(facts, "lacks", "note: ", out);
+    lines_write(facts, "note", "note: ", out);
 }

@@ -15,6 +15,7 @@
  *   cut NODE [RELAY]          it has no link to that node, or only one through the relay
  *   building FIRST COUNT ID OBJECTION
  *                             it builds search indexes for these partitions; ID is the oldest's
+ *   lacks OBJECTION           replicas are missing because the node has no room for them
  *   note OBJECTION            something that holds nobody up
  *   group FIRST COUNT         it leads these partitions; COUNT 0: the meta group
  *   ROLE NODE [OBJECTION]     a member of that group: voter, incoming, outgoing or learner; or
@@ -43,7 +44,7 @@ void stop_facts_add(struct stop_facts *facts, struct slice node, struct slice re
 bool stop_is_safe(const struct stop_facts *facts, struct slice node, struct buffer *why);
 /* Likewise: false while other nodes build indexes. */
 bool stop_spares_searches(const struct stop_facts *facts, struct slice node, struct buffer *why);
-/* Appends a line for each note. */
+/* Appends a line for each note, and for each node that lacks room. */
 void stop_notes_write(const struct stop_facts *facts, struct buffer *out);
 
 /* Whether the node builds an index with at most this id for one of these partitions. */

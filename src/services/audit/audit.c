@@ -29,6 +29,7 @@ static const struct {
     { ratelimit_command, "audit_options" },
     { cluster_meet_command, "audit_members" },
     { cluster_drain_command, "audit_members" },
+    { cluster_force_command, "audit_members" },
     { cluster_forget_command, "audit_members" },
     { cluster_recover_command, "audit_members" },
     { cluster_upgrade_command, "audit_members" },

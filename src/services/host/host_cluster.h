@@ -31,7 +31,7 @@ struct host_member {
     char zone[HOST_ID_MAX];
     const char *role;       /* "leader" if it leads keys, else "follower" */
     const char *state;      /* "ALIVE", "SUSPECT", "DEAD", "LEFT" */
-    const char *membership; /* "ACTIVE", "DRAINING", "LEFT", "DOWN" */
+    const char *membership; /* "ACTIVE", "DRAINING", "LEFT", "DOWN", "UNDERSIZED" */
     uint32_t weight;
     const char *version;
     uint32_t cluster_port;
@@ -107,7 +107,15 @@ struct host_moves {
     uint32_t running, waiting;
     uint64_t bytes_left, bytes_per_second;
     char waiting_for[256]; /* what holds moves up; "": nothing */
+    /* The limits of the nodes would have to rise by so much for all moves to fit. */
+    uint64_t memory_lacking, disk_lacking;
+    /* So many replicas of partitions are missing for lack of room. */
+    uint32_t replicas_without_room;
+    uint32_t nodes_too_small;
 };
+
+/* This is what CLUSTER DRAIN asks for. */
+enum host_drain { HOST_DRAIN, HOST_DRAIN_FORCE, HOST_DRAIN_CANCEL };
 
 /* The cluster as this node sees it (node/host_cluster.c).  A lone node is a cluster of one. */
 struct host_view {
@@ -135,7 +143,7 @@ struct host_control {
     /* Removes a member that is dead, other than this node, from the cluster at once. */
     enum host_change (*forget)(struct cluster *cluster, uint32_t member, struct buffer *error);
     /* Lets a member leave when what it holds has moved away; or not, after all. */
-    enum host_change (*drain)(struct cluster *cluster, uint32_t member, bool is_cancelled,
+    enum host_change (*drain)(struct cluster *cluster, uint32_t member, enum host_drain how,
                               struct buffer *error);
     /* Groups without a majority go on with what is left.  lost: the members whose disks are
      * gone.  When it has begun, recover_answer has the reply as soon as is_recovered. */
@@ -153,13 +161,15 @@ struct host_control {
     /* Leaders and moves go at once, whatever an operator has asked for before.  How many leaders
      * are not where they should be, as far as this node knows. */
     uint32_t (*rebalance)(struct cluster *cluster);
+    /* Lets the moves that wait for room go ahead.  To be asked where leads_cluster is true. */
+    enum host_change (*force_moves)(struct cluster *cluster);
     /* What all nodes agree on, by position: NULL name at the end. */
     const char *(*setting_name)(uint32_t at);
     void (*setting_get)(struct cluster *cluster, uint32_t at,
                         struct buffer *out); /* appends text */
     /* name, value, name, value ...: all or nothing of it is done. */
     enum host_change (*settings_set)(struct cluster *cluster, const struct slice *pairs,
-                                     uint32_t count, struct buffer *error);
+                                     uint32_t count, bool is_forced, struct buffer *error);
     /* Whether it is no lone node; then this sets the classes of keyspace events for all members. */
     bool (*is_member)(struct cluster *cluster);
     enum host_change (*events_set)(struct cluster *cluster, uint32_t classes);

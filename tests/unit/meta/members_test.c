@@ -759,4 +759,48 @@ TEST(a_list_of_256_keeps_its_bound_and_its_table)
     free(members);
 }
 
+static bool force(struct members *members, bool is_forced, const struct member *drained)
+{
+    struct buffer body = { 0 };
+    members_force_encode(is_forced, &body);
+    if (drained != NULL) {
+        struct member draining = in_state(drained, MEMBER_DRAINING);
+        members_change_encode(MEMBER_STATE, &draining, &body);
+    }
+    bool ok = members_apply(members, buffer_slice(&body), members->index + 1, members->term);
+    buffer_free(&body);
+    return ok;
+}
+
+static bool state_set(struct members *members, uint32_t at, enum member_state state)
+{
+    struct member moved = in_state(&members->items[at], state);
+    return change(members, MEMBER_STATE, &moved) && members->items[at].state == state;
+}
+
+TEST(force_is_kept_in_the_list_until_the_placement_changes_again)
+{
+    struct prng prng;
+    prng_init(&prng, 1);
+    struct members members = random_cluster(&prng, 8), again;
+    struct buffer bytes = { 0 };
+    CHECK(state_set(&members, 4, MEMBER_UNDERSIZED));
+    CHECK(force(&members, true, &members.items[7]) && force(&members, true, &members.items[6]));
+    CHECK_EQ(members.items[6].state, MEMBER_DRAINING);
+    members_encode(&members, &bytes);
+    CHECK(members_decode(&again, buffer_slice(&bytes)));
+    CHECK(again.is_forced && again.items[4].state == MEMBER_UNDERSIZED);
+    /* The end of one drain does not stop the other. */
+    CHECK(state_set(&members, 7, MEMBER_LEFT));
+    struct member left = members.items[7];
+    CHECK(change(&members, MEMBER_REMOVE, &left) && members.is_forced);
+    CHECK(state_set(&members, 5, MEMBER_DOWN) && !members.is_forced);
+    for (int is_forced = 1; is_forced >= 0; is_forced--) {
+        uint64_t epoch = members.epoch;
+        CHECK(force(&members, is_forced, NULL) && force(&members, is_forced, NULL));
+        CHECK(members.is_forced == is_forced && members.epoch == epoch + 1);
+    }
+    buffer_free(&bytes);
+}
+
 TEST_MAIN

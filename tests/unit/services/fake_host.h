@@ -318,12 +318,18 @@ static enum host_change fake_forget(struct cluster *cluster, uint32_t member, st
     return fake_change(cluster, error);
 }
 
-static enum host_change fake_drain(struct cluster *cluster, uint32_t member, bool is_cancelled,
+static enum host_change fake_drain(struct cluster *cluster, uint32_t member, enum host_drain how,
                                    struct buffer *error)
 {
     cluster->fake->drained = member;
-    cluster->fake->drain_cancelled = is_cancelled;
+    cluster->fake->drain_cancelled = how == HOST_DRAIN_CANCEL;
     return fake_change(cluster, error);
+}
+
+static enum host_change fake_force_moves(struct cluster *cluster)
+{
+    (void)cluster;
+    return HOST_CHANGE_DONE;
 }
 
 static enum host_change fake_meet(struct cluster *cluster, const char *seed, struct buffer *error)
@@ -363,8 +369,9 @@ static void fake_setting_get(struct cluster *cluster, uint32_t at, struct buffer
 }
 
 static enum host_change fake_settings_set(struct cluster *cluster, const struct slice *pairs,
-                                          uint32_t count, struct buffer *error)
+                                          uint32_t count, bool is_forced, struct buffer *error)
 {
+    (void)is_forced;
     cluster->fake->settings[0] = count;
     cluster->fake->settings[1] = pairs[count - 1].size;
     return fake_change(cluster, error);
@@ -426,6 +433,7 @@ static inline void fake_host_functions(struct fake_host *fake)
     fake->control.leads_cluster = fake_leads_cluster;
     fake->control.forget = fake_forget;
     fake->control.drain = fake_drain;
+    fake->control.force_moves = fake_force_moves;
     fake->control.meet = fake_meet;
     fake->control.upgrade = fake_change;
     fake->control.move_next = fake_move_next;

@@ -430,4 +430,45 @@ TEST(every_phase_has_a_name)
     }
 }
 
+/* A letter a node.  Voters: s stays, g goes, l leaves the cluster, d is dead.  Newcomers: n has
+ * room, f has none.  Returns the letters of the future voters. */
+static const char *narrowed(const char *letters, char out[MIGRATION_NODES_MAX])
+{
+    struct migration migration = { .leader = 1 };
+    for (const char *at = letters; *at != '\0'; at++, migration.count++) {
+        bool is_new = *at == 'n' || *at == 'f';
+        migration.nodes[migration.count] = (struct migration_node){
+            .node = migration.count + 1,
+            .holds = !is_new,
+            .votes = !is_new,
+            .should_hold = is_new || *at == 's',
+            .should_vote = is_new || *at == 's',
+            .is_alive = *at != 'd',
+            .is_leaving = *at == 'l' || *at == 'd',
+            .lacks_room = *at == 'f',
+        };
+    }
+    CHECK_EQ(migration_narrow(&migration), strchr(letters, 'f') != NULL);
+    char *to = out;
+    for (uint32_t i = 0; i < migration.count; i++) {
+        *to = letters[i];
+        to += migration.nodes[i].should_vote;
+    }
+    *to = '\0';
+    return out;
+}
+
+TEST(the_most_useful_voter_stays_for_a_node_without_room)
+{
+    static const char *const cases[][2] = {
+        { "ssgn", "ssn" },  { "ssdf", "ssd" },  { "sdgnf", "sgn" },  { "slgnf", "sgn" },
+        { "sdlnf", "sln" }, { "sdgff", "sdg" }, { "ssf", "ss" },     { "snf", "s" },
+        { "gnnf", "gnn" },  { "gnff", "g" },    { "sssnf", "sssn" },
+    };
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        char voters[MIGRATION_NODES_MAX];
+        CHECK(strcmp(narrowed(cases[i][0], voters), cases[i][1]) == 0);
+    }
+}
+
 TEST_MAIN

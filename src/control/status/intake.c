@@ -1,0 +1,391 @@
+/*
+ * intake.c — see intake.h.  Order: the node's groups, its share, the verdicts, what others say.
+ */
+#include "control/status/intake.h"
+
+#include "base/features.h"
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "base/order.h"
+#include "control/cluster.h"
+#include "control/health/footprints.h"
+#include "control/health/liveness.h"
+#include "io/log.h"
+#include "replication/consensus.h"
+#include "replication/leader_hints.h"
+
+/* A lack has to last so long before the log tells of it, and so has its end. */
+enum { NEWS_MS = 2000 };
+
+/* The node takes the groups that it is to get in this order. */
+enum urgency { URGENCY_PROMISED, URGENCY_UNREPLICATED, URGENCY_OTHER, URGENCIES };
+
+/* This is a group that the node is to get. */
+struct arrival {
+    uint32_t group;
+    struct footprint footprint;
+    enum urgency urgency;
+    enum fit_claim claim;
+    bool lacks_replica;
+    /* It has a whole copy that the group cannot spare. */
+    bool is_needed;
+    bool is_taken;
+};
+
+/* This is how the groups stand with this node. */
+struct inventory {
+    /* The groups that it has, or has had and not deleted yet, take so much. */
+    struct footprint base;
+    struct footprint share;
+    bool has_data;
+    uint32_t count;
+    struct arrival *arrivals;
+};
+
+struct intake {
+    /* The node was empty, and has not had its whole share since. */
+    bool is_filling;
+    /* These are the placements with this node in them, now and after a split, as of `epoch`. */
+    struct targets now, split;
+    uint64_t epoch;
+    struct buffer verdicts;
+    /* The log has said that the node lacks room, and that has been true until `agreed_ms`. */
+    bool has_said_so;
+    uint64_t agreed_ms;
+};
+
+struct intake *intake_new(void)
+{
+    return mem_zalloc(sizeof(struct intake));
+}
+
+void intake_free(struct intake *intake)
+{
+    if (intake != NULL) {
+        targets_deinit(&intake->now);
+        targets_deinit(&intake->split);
+        buffer_free(&intake->verdicts);
+        mem_free(intake);
+    }
+}
+
+/* ── the node's groups ───────────────────────────────────────────────────────────────────────── */
+
+/* A replica that was removed while it was away still finds itself in its own configuration. */
+static bool votes_in(const struct cluster *cluster, const struct replica *replica)
+{
+    const struct leader_hint *hint = leader_hints_of(cluster->hints, replica->group);
+    bool is_removed = hint != NULL && hint->leader != 0 && raft_leader(replica->raft) == 0 &&
+                      !raft_config_is_voter(&hint->members, cluster->consensus->options.node);
+    return !replica->is_vacant && !is_removed &&
+           raft_self_is_voter(replica->raft, raft_config(replica->raft, &(uint64_t){ 0 }));
+}
+
+static bool is_gone(const struct cluster *cluster, uint64_t node)
+{
+    const struct member *member = members_find(&cluster->members, node);
+    return member == NULL || member->state == MEMBER_DOWN ||
+           liveness_of(cluster, node) >= NODE_DEAD;
+}
+
+static struct arrival arrival_of(struct cluster *cluster, const struct replica *replica)
+{
+    const struct placement *placement = &cluster_targets(cluster)->placement;
+    const struct raft_config *config = cluster_group_config(cluster, replica);
+    uint64_t self = cluster->consensus->options.node;
+    uint32_t voters = 0, living = 0;
+    for (uint32_t i = 0; config != NULL && i < config->members_count; i++) {
+        const struct raft_member *member = &config->members[i];
+        /* A vote in this node's name is that of the disk that it replaces. */
+        bool votes = (member->roles & RAFT_VOTER) != 0 && member->node != self;
+        voters += votes;
+        living += votes && !is_gone(cluster, member->node);
+    }
+    bool is_short = config != NULL && voters < placement->replicas_count;
+    bool is_new = cluster->intake->is_filling || !cluster->readiness.is_established;
+    bool is_promised =
+        !replica->is_vacant || footprint_verdict_find(buffer_slice(&cluster->intake->verdicts),
+                                                      replica->group) == INTAKE_TAKEN;
+    bool lacks_replica = config != NULL && living < placement->replicas_count;
+    return (struct arrival){
+        .group = replica->group,
+        .urgency = is_promised     ? URGENCY_PROMISED
+                   : lacks_replica ? URGENCY_UNREPLICATED
+                                   : URGENCY_OTHER,
+        .claim = is_short && is_new ? FIT_REPLACEMENT
+                 : is_promised      ? FIT_BEGUN_COPY
+                                    : FIT_NEW_COPY,
+        .lacks_replica = lacks_replica,
+        .is_needed = voters == 1 && is_short && !replica->is_vacant && !replica->is_fetching &&
+                     replica_is_whole(replica),
+    };
+}
+
+static void inventory_make(struct cluster *cluster, struct inventory *out)
+{
+    const struct consensus *consensus = cluster->consensus;
+    const struct targets *targets = cluster_targets(cluster);
+    for (uint32_t slot = 0; slot + 1 < consensus->count; slot++) {
+        const struct replica *replica = consensus->replicas[slot];
+        bool is_placed = targets_hold(targets, replica->first, consensus->options.node);
+        bool votes = votes_in(cluster, replica);
+        if (!is_placed && replica->is_vacant) {
+            continue;
+        }
+        struct footprint footprint = footprints_sum(cluster, replica->first, replica->width);
+        out->has_data |= votes;
+        if (is_placed) {
+            footprint_add(&out->share, &footprint);
+        }
+        if (votes || !is_placed) {
+            footprint_add(&out->base, &footprint);
+            continue;
+        }
+        if (out->arrivals == NULL) {
+            out->arrivals = mem_alloc(consensus->count * sizeof(*out->arrivals));
+        }
+        struct arrival *arrival = &out->arrivals[out->count++];
+        *arrival = arrival_of(cluster, replica);
+        arrival->footprint = footprint;
+        out->has_data |= arrival->is_needed;
+    }
+}
+
+/* ── its share ───────────────────────────────────────────────────────────────────────────────── */
+
+static void prospects_follow(struct cluster *cluster, const struct member *self)
+{
+    struct intake *intake = cluster->intake;
+    uint32_t partitions = cluster->meta.partitions;
+    uint32_t factor = cluster_targets(cluster)->replication_factor;
+    if (intake->epoch == cluster->members.epoch) {
+        return;
+    }
+    intake->epoch = cluster->members.epoch;
+    struct members *list = mem_alloc(sizeof(*list));
+    *list = cluster->members;
+    list->items[self - cluster->members.items].state = MEMBER_ACTIVE;
+    targets_assign(list);
+    targets_follow(&intake->now, list, partitions, factor);
+    if (list->settings.values[SETTING_GROUPS] == GROUPS_ON_DEMAND && list->layout.groups == 1) {
+        list->layout.groups = members_groups_on_demand(list, partitions);
+    }
+    list->layout.groups = members_groups_wanted(list, partitions, factor);
+    targets_assign(list);
+    targets_follow(&intake->split, list, partitions, factor);
+    mem_free(list);
+}
+
+static struct footprint share_in(const struct cluster *cluster, const struct targets *targets)
+{
+    struct footprint share = { { 0 } };
+    for (uint32_t p = 0; p < cluster->meta.partitions; p++) {
+        if (targets_hold(targets, p, cluster->consensus->options.node)) {
+            struct footprint footprint = footprints_sum(cluster, p, 1);
+            footprint_add(&share, &footprint);
+        }
+    }
+    return share;
+}
+
+/* Placements take time to compute, which is saved where all the data would fit. */
+static void share_foresee(struct cluster *cluster, const struct member *self,
+                          struct fit_question *question)
+{
+    struct fit_question all = *question;
+    all.share = footprints_sum(cluster, 0, cluster->meta.partitions);
+    if (!fit_judge(&all).is_too_small) {
+        return;
+    }
+    prospects_follow(cluster, self);
+    struct footprint now = share_in(cluster, &cluster->intake->now);
+    struct footprint split = share_in(cluster, &cluster->intake->split);
+    for (enum resource r = 0; r < RESOURCES; r++) {
+        question->share.bytes[r] = max_u64(now.bytes[r], split.bytes[r]);
+    }
+}
+
+/* ── the verdicts ────────────────────────────────────────────────────────────────────────────── */
+
+/* Returns how much the node would hold with one group more than it takes, or nothing if it takes
+ * all. */
+static struct footprint arrivals_judge(const struct fit *fit, bool is_forced,
+                                       struct inventory *inventory)
+{
+    struct footprint held = inventory->base;
+    struct footprint wanted = { { 0 } };
+    for (enum urgency urgency = 0; urgency < URGENCIES; urgency++) {
+        for (uint32_t i = 0; i < inventory->count; i++) {
+            struct arrival *arrival = &inventory->arrivals[i];
+            if (arrival->urgency != urgency) {
+                continue;
+            }
+            struct footprint after = held;
+            footprint_add(&after, &arrival->footprint);
+            arrival->is_taken = is_forced || arrival->is_needed ||
+                                fit_takes(fit, &after, arrival->claim) ||
+                                MUTANT(MUT_ANY_GROUP_FITS);
+            *(arrival->is_taken ? &held : &wanted) = after;
+        }
+    }
+    return wanted;
+}
+
+static void share_judge(struct cluster *cluster, const struct member *self,
+                        struct inventory *inventory, struct footprint_report *report)
+{
+    struct intake *intake = cluster->intake;
+    bool is_forced = cluster->members.is_forced && self->state == MEMBER_ACTIVE;
+    struct fit_node *holders = mem_alloc(cluster->members.count * sizeof(*holders));
+    struct fit_question question = {
+        .node = report->node,
+        .stage = self->state == MEMBER_UNDERSIZED ? FIT_LEFT_OUT
+                 : !inventory->has_data           ? FIT_EMPTY
+                 : intake->is_filling             ? FIT_FILLING
+                                                  : FIT_SERVING,
+        .share = inventory->share,
+        .may_evict = true,
+        .holders = holders,
+        .holders_count = footprints_holders(cluster, self->number, holders),
+    };
+    question.node.weight = self->weight;
+    if (question.stage <= FIT_EMPTY) {
+        share_foresee(cluster, self, &question);
+    }
+    struct fit fit = fit_judge(&question);
+    mem_free(holders);
+    report->is_too_small = fit.is_too_small && !is_forced;
+    struct footprint wanted = arrivals_judge(&fit, is_forced, inventory);
+    bool lacks = report->is_too_small;
+    for (uint32_t i = 0; i < inventory->count; i++) {
+        const struct arrival *arrival = &inventory->arrivals[i];
+        lacks |= !arrival->is_taken;
+        report->unreplicated +=
+            !arrival->is_taken && arrival->lacks_replica ? group_width(arrival->group) : 0;
+    }
+    for (enum resource r = 0; r < RESOURCES; r++) {
+        wanted.bytes[r] = max_u64(wanted.bytes[r], question.share.bytes[r]);
+    }
+    report->lack = lacks ? fit_lack(&fit, &wanted, question.stage) : report->lack;
+}
+
+/* A group in which the node seems to vote is named as well, since its leader may know better. */
+static void verdicts_write(struct cluster *cluster, const struct inventory *inventory,
+                           bool has_judged)
+{
+    const struct consensus *consensus = cluster->consensus;
+    struct buffer *verdicts = &cluster->intake->verdicts;
+    verdicts->size = 0;
+    for (uint32_t slot = 0, at = 0; has_judged && slot + 1 < consensus->count; slot++) {
+        const struct replica *replica = consensus->replicas[slot];
+        if (at < inventory->count && inventory->arrivals[at].group == replica->group) {
+            footprint_verdict_write(replica->group, inventory->arrivals[at++].is_taken, verdicts);
+        } else if (targets_hold(cluster_targets(cluster), replica->first,
+                                consensus->options.node)) {
+            footprint_verdict_write(replica->group, /* takes= */ true, verdicts);
+        }
+    }
+}
+
+static void note_lack(struct cluster *cluster, const struct footprint_report *report)
+{
+    struct intake *intake = cluster->intake;
+    CLEANUP(buffer_free) struct buffer lack = { 0 };
+    bool lacks = intake_lack_write(cluster, cluster->consensus->options.node, &lack);
+    uint64_t now_ms = cluster->consensus->now_ms;
+    intake->agreed_ms = lacks == intake->has_said_so ? now_ms : intake->agreed_ms;
+    if (now_ms < intake->agreed_ms + NEWS_MS) {
+        return;
+    }
+    intake->has_said_so = lacks;
+    if (!lacks) {
+        log_event(cluster->log, LOG_INFO, "room_found");
+    } else if (report->is_too_small) {
+        log_event(cluster->log, LOG_ERROR, "node_too_small",
+                  LOG_SLICE("reason", buffer_slice(&lack)),
+                  LOG_STR("meaning", "it gets no data until its limit is higher, or its weight "
+                                     "lower"));
+    } else {
+        log_event(cluster->log, report->unreplicated > 0 ? LOG_ERROR : LOG_WARN, "room_lacking",
+                  LOG_SLICE("reason", buffer_slice(&lack)),
+                  LOG_U64("missing_replicas", report->unreplicated),
+                  LOG_STR("meaning", "moves to this node wait; raise its limit, add a node, or "
+                                     "delete data"));
+    }
+}
+
+void intake_step(struct cluster *cluster, bool leads_moves)
+{
+    struct intake *intake = cluster->intake;
+    const struct member *self = members_find(&cluster->members, cluster->consensus->options.node);
+    if (!feature_is_on(cluster->meta.cluster_version, FEATURE_FOOTPRINTS) || self == NULL) {
+        return;
+    }
+    struct footprint_report report = { .node = footprints_measure(cluster) };
+    struct inventory inventory = { .count = 0 };
+    inventory_make(cluster, &inventory);
+    intake->is_filling = !inventory.has_data || (intake->is_filling && inventory.count > 0);
+    report.has_data = inventory.has_data;
+    report.has_judged = footprints_are_known(cluster);
+    bool may_get_data = self->state == MEMBER_ACTIVE || self->state == MEMBER_UNDERSIZED;
+    if (report.has_judged && may_get_data && (inventory.count > 0 || !inventory.has_data)) {
+        share_judge(cluster, self, &inventory, &report);
+    }
+    verdicts_write(cluster, &inventory, report.has_judged && may_get_data);
+    report.verdicts = buffer_slice(&intake->verdicts);
+    bool is_awaited = leads_moves;
+    for (uint32_t i = 0; i < inventory.count; i++) {
+        is_awaited |= !inventory.arrivals[i].is_needed;
+    }
+    mem_free(inventory.arrivals);
+    footprints_tell(cluster, &report, is_awaited);
+    note_lack(cluster, &report);
+}
+
+/* ── what others say ─────────────────────────────────────────────────────────────────────────── */
+
+/* What a dead node has said no longer counts. */
+static const struct footprint_report *report_of(const struct cluster *cluster, uint64_t node)
+{
+    const struct member *member = members_find(&cluster->members, node);
+    return member != NULL && cluster->footprints != NULL && liveness_of(cluster, node) < NODE_DEAD
+               ? footprints_of(cluster, member)
+               : NULL;
+}
+
+enum intake_verdict intake_verdict_of(const struct cluster *cluster, uint64_t node, uint32_t group)
+{
+    if (!feature_is_on(cluster->meta.cluster_version, FEATURE_FOOTPRINTS) || group == GROUP_META) {
+        return INTAKE_TAKEN;
+    }
+    const struct footprint_report *report = report_of(cluster, node);
+    return report != NULL ? footprint_verdict_find(report->verdicts, group) : INTAKE_OPEN;
+}
+
+struct shortage intake_shortage(const struct cluster *cluster)
+{
+    struct shortage sum = { 0 };
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        const struct member *member = &cluster->members.items[i];
+        const struct footprint_report *report = report_of(cluster, member->number);
+        sum.small_nodes += report != NULL && report->is_too_small;
+        if (report != NULL && member->state == MEMBER_ACTIVE) {
+            sum.memory_bytes += footprint_memory(&report->lack);
+            sum.disk_bytes += report->lack.bytes[RESOURCE_DISK];
+            sum.replicas += report->unreplicated;
+        }
+    }
+    return sum;
+}
+
+bool intake_lack_write(const struct cluster *cluster, uint64_t node, struct buffer *out)
+{
+    const struct footprint_report *report = report_of(cluster, node);
+    if (report == NULL ||
+        footprint_memory(&report->lack) + report->lack.bytes[RESOURCE_DISK] == 0) {
+        return false;
+    }
+    footprints_lack_write(members_id(&cluster->members, node), &report->node.limit, &report->lack,
+                          out);
+    return true;
+}
