@@ -122,7 +122,7 @@ LONG = names("""elastic elastic_clients gossip hosts install verify moving clien
 # nodes for KEYS and SCAN, its disks go back; `unit asan` asks for the map of slots:
 ELSEWHERE = names("hosting membership keyspace slot_port copies", "test_")
 # The sanitizer's allocator does not count what maxmemory limits.
-COUNTED = names("interface cache maxmemory standby victims demand copy_room tier room", "test_")
+COUNTED = names("interface cache maxmemory standby victims demand copy_room tier fit", "test_")
 # With asan in every run: what clients and files send in, and what no simulated client asks for.
 # The first need not run without it; the others also look at memory, which only jemalloc counts.
 ONLY_SANITIZED = names("commands dump library long_replies requests transactions users", "test_")
