@@ -40,7 +40,7 @@ struct block_message {
     uint64_t id;
     /* ENTER */
     struct wait_condition condition; /* borrows from the frame */
-    bool is_first;                   /* no leader has answered for this key so far */
+    bool is_first;                   /* the client has not begun to wait for this key */
     uint64_t client, seq;            /* of a request that its client numbers; else 0 */
     struct slice call;               /* of a standing pop (forward_wire.h); size 0: none */
     uint64_t sender, number, floor;  /* its origin */

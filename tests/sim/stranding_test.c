@@ -1,5 +1,5 @@
 /*
- * stranding_test.c — transactions that need a leader which their node cannot reach.
+ * stranding_test.c — requests across groups that need a leader which their node cannot reach.
  */
 #include "scene.h"
 
@@ -62,6 +62,18 @@ TEST(a_transaction_waits_only_for_the_leaders_that_it_needs)
     scene.coordinator->answer.size = 0;
     sim_net_heal(scene.nodes.world);
     CHECK(begins(heard(scene.coordinator, 2000), "*2\r\n:1\r\n:1\r\n"));
+    several_free(&scene.nodes);
+}
+
+/* The first leader finds the wrong type, and hands over before the other key's leader is heard. */
+TEST(a_pop_across_groups_gets_its_error_from_the_next_leader)
+{
+    struct scene scene = scene_new(1);
+    CHECK(begins(request(&scene, scene.coordinator, "DEL %h", 1000), ":1"));
+    sim_net_clog(scene.nodes.world, scene.home->node, scene.coordinator->node, 200 * (uint64_t)MS);
+    CHECK(request(&scene, scene.coordinator, "BLPOP %p %h 0.01", 10)[0] == '\0');
+    hand_over(&scene, scene.part, scene.witness);
+    CHECK(begins(heard(scene.coordinator, 1000), "-WRONGTYPE"));
     several_free(&scene.nodes);
 }
 

@@ -357,7 +357,8 @@ static void place_enter(struct block *block, struct place *place)
         .type = BLOCK_ENTER,
         .id = place->id,
         .condition = blocking_condition(&waiter->blocking, waiter->request->argv, nth),
-        .is_first = !place->is_answered,
+        /* A key of the wrong type is an error until the wait begins, whoever leads by then. */
+        .is_first = !place->is_answered || (!waiter->has_slept && !place->was_empty),
         .client = nth == 0 ? waiter->request->origin_node : 0,
         .seq = waiter->request->origin_seq,
     };
