@@ -896,6 +896,11 @@ static ALWAYS_INLINE void apply_staged(struct shard *shard, uint32_t count,
     }
     uint64_t took_ns =
         meter_without_holds(shard->meter, held_ns, io_clock_ns(shard->io) - start_ns);
+    if (UNLIKELY(took_ns >= METER_HOLD_NS) && has_effects) {
+        /* The effects of a script may be large, and the commands beside them are not to blame. */
+        shard->meter->held_ns += took_ns;
+        took_ns = METER_HOLD_NS - 1;
+    }
     for (uint32_t i = 0; i < count; i++) {
         const struct shard_stage *stage = &shard->apply.stage[i];
         if (stage->entry.kind == ENTRY_COMMAND && !stage->is_metered) {

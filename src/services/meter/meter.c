@@ -79,7 +79,7 @@ static bool count_one(struct meter *meter, const struct command *command, struct
     }
     uint64_t took_us = time.took_ns / 1000;
     if (UNLIKELY(time.took_ns >= METER_HOLD_NS)) {
-        /* The runs of a transaction may lie far back, so they excuse nothing now. */
+        /* The runs of a transaction or search may lie far back, so they excuse nothing now. */
         meter->held_ns += time.groups == 0 ? time.run_ns : 0;
         latency_event_add(&meter->latency, "command", now_ms / 1000, took_us / 1000);
     }
@@ -174,10 +174,10 @@ void meter_part(struct meter *meter, const struct call *call, struct conn *conn,
     meter->parts.next_id = log->next_id;
 }
 
-/* SET lacks the flag only because Redis counts the freeing of the old value. */
+/* The flag `fast` would not do, because SADD has it, however many members it is given. */
 static bool takes_constant_time(const struct command *command)
 {
-    return (command->flags & COMMAND_FAST) != 0 || command->id == COMMAND_ID_set;
+    return strcmp(command->complexity, "O(1)") == 0;
 }
 
 void meter_long_batch(struct meter *meter, const struct command *command, uint64_t took_ns,

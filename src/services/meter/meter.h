@@ -80,7 +80,8 @@ static inline uint64_t meter_without_holds(const struct meter *meter, uint64_t h
  * the command is always measured so, and else by samples (answer/trace.h). */
 void meter_one(struct meter *meter, const struct command *command, const struct slice *argv,
                uint32_t argc, struct conn *conn, uint64_t now_ms, uint64_t took_ns);
-/* What a transaction across groups has taken: in all, and of that to run on this node. */
+/* A transaction across groups, or a search, runs in several turns of the loop.  This is what it has
+ * taken in all, and of that to run on this node. */
 struct spanning_time {
     uint64_t took_ns, run_ns;
     uint32_t groups;

@@ -77,6 +77,18 @@ TEST(a_slow_batch_makes_suspects_for_a_while)
     meter_deinit(&meter);
 }
 
+TEST(a_fast_command_with_many_arguments_is_a_suspect_too)
+{
+    struct meter meter;
+    meter_init(&meter, 10000, 128, 0);
+    meter_tick(&meter, 1000, 5000);
+    meter_share(&meter, command_at(COMMAND_ID_setex), 30 * MS, 2);
+    meter_share(&meter, command_at(COMMAND_ID_sadd), 30 * MS, 2);
+    CHECK_EQ(meter.slowlog.count, 1);
+    CHECK(meter_times_alone(&meter, command_at(COMMAND_ID_sadd)));
+    meter_deinit(&meter);
+}
+
 TEST(the_parts_of_one_turn_share_an_entry)
 {
     const struct slice words[] = { slice_from("KEYS"), slice_from("*") };

@@ -101,8 +101,9 @@ static struct dispatch *finish(const struct query *query)
     struct shard *shard = query->queries->shard;
     conn_info(request->conn)->order.queries--;
     if (queries_are_for(request->command)) {
-        meter_one(shard->meter, request->command, request->argv, request->argc, request->conn,
-                  shard->now_ms, query->scatter.took_ns + query->merge.took_ns);
+        uint64_t took_ns = query->scatter.took_ns + query->merge.took_ns;
+        meter_spanning(shard->meter, request->command, request->argv, request->argc, request->conn,
+                       shard->now_ms, (struct spanning_time){ took_ns, took_ns, .groups = 1 });
     }
     return query->queries->dispatch;
 }
