@@ -113,7 +113,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "Nodes that are too small to get any data: {{ $value }}"
-          description: Their logs say what they lack. Raise their limits, or lower their weights.
+          description: Their logs say what they lack. Raise their limits, or the weights of the larger nodes.
 
       # A cache lives at its limit. It is in trouble only when it has nothing left to evict.
       # With max-data the memory is meant to be full, so the data counts.

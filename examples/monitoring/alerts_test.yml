@@ -368,7 +368,7 @@ tests:
           - exp_labels: { severity: ticket, job: db }
             exp_annotations:
               summary: "Nodes that are too small to get any data: 1"
-              description: Their logs say what they lack. Raise their limits, or lower their weights.
+              description: Their logs say what they lack. Raise their limits, or the weights of the larger nodes.
       - { eval_time: 22m, alertname: MinidbMovesWaitForRoom }
       - { eval_time: 22m, alertname: MinidbNodeTooSmall }
 

@@ -475,6 +475,7 @@ static bool may_move(enum member_state from, enum member_state to)
     case MEMBER_LEFT:
         return from == MEMBER_DRAINING;
     case MEMBER_DOWN:
+        return from == MEMBER_ACTIVE || from == MEMBER_UNDERSIZED;
     case MEMBER_UNDERSIZED:
         return from == MEMBER_ACTIVE;
     }

@@ -75,6 +75,9 @@ static enum member_state state_due(const struct members *members, const struct r
         others_fit(members, facts, at) >= roster_fewest(members)) {
         return MEMBER_DOWN;
     }
+    if (state == MEMBER_UNDERSIZED && is_lost) {
+        return MEMBER_DOWN;
+    }
     if (state == MEMBER_ACTIVE && sight->is_alive && facts[at].is_too_small &&
         others_fit(members, facts, at) >= roster_fewest(members)) {
         return MEMBER_UNDERSIZED;

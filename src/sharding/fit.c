@@ -69,8 +69,10 @@ static void resource_judge(const struct fit_question *question, enum resource r,
             ceiling = max_u64(max_u64(ceiling, passing), fixed + borne_by(holder, r));
         }
     }
+    bool may_go_on = question->stage == FIT_EMPTY && question->has_begun &&
+                     fixed + question->share.bytes[r] <= scale(limit, FIT_BEGUN_PERCENT, 100);
     fit->is_too_small |= question->stage <= FIT_EMPTY && question->holders_count > 0 &&
-                         !share_fits && !fit->matches_one[r];
+                         !share_fits && !may_go_on && !fit->matches_one[r];
     bool evicts = question->may_evict && node->is_cache && r != RESOURCE_DISK;
     fit->ceiling.bytes[r] = evicts ? UINT64_MAX : ceiling;
 }

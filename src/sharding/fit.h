@@ -72,6 +72,8 @@ struct fit_question {
     enum fit_stage stage;
     /* The placement gives the node so much in all. */
     struct footprint share;
+    /* Copies are on their way to the node, and are not given up for a little growth. */
+    bool has_begun;
     /* A cache may shrink to make room. */
     bool may_evict;
     /* These are the other nodes that have data. */

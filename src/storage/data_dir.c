@@ -56,6 +56,7 @@ enum {
     COPY_LAX = 1 << 2,
     COPY_OUTSIDE = 1 << 3,
     COPY_REFOUNDED = 1 << 4,
+    COPY_FILLING = 1 << 5,
     COPIES = DATA_DIR_COPIES,
     PATH_BYTES_MAX = 4096,
     NAME_BYTES_MAX = 32,
@@ -333,6 +334,7 @@ static bool cluster_decode(struct data_dir_meta *meta, const char *from, uint64_
         meta->incarnation = load_u64(from + 192);
     }
     meta->is_outside = (load_u32(from + 44) & COPY_OUTSIDE) != 0;
+    meta->is_filling = (load_u32(from + 44) & COPY_FILLING) != 0;
     meta->has_refounded = (load_u32(from + 44) & COPY_REFOUNDED) != 0;
     meta->refounded_sequence = load_u64(from + 200);
     memcpy(meta->machine_boot, from + 152, DATA_DIR_BOOT_MAX);
@@ -559,7 +561,8 @@ static void copy_encode(const struct copy *copy, struct slice users, uint64_t bi
     char to[HEAD_BYTES];
     uint32_t flags = (meta->clean ? COPY_CLEAN : 0u) | (meta->is_clustered ? COPY_CLUSTERED : 0u) |
                      (meta->was_lax ? COPY_LAX : 0u) | (meta->is_outside ? COPY_OUTSIDE : 0u) |
-                     (meta->has_refounded ? COPY_REFOUNDED : 0u);
+                     (meta->has_refounded ? COPY_REFOUNDED : 0u) |
+                     (meta->is_filling ? COPY_FILLING : 0u);
     memset(to, 0, HEAD_BYTES);
     store_u64(to, COPY_MAGIC);
     uint32_t format = format_of(meta);

@@ -63,7 +63,10 @@ struct data_dir_meta {
     uint64_t refounded_sequence; /* log records below it are of a cluster that is no more: all that
                                     they left is committed, and behind them this node votes alone.
                                     0: there was none */
-    bool has_refounded;          /* as it was told to: once, until it is not told so any more */
+    /* The node was empty, and has not had its whole share since (control/status/intake.h).  Only
+     * cluster version 0.8 and later set this. */
+    bool is_filling;
+    bool has_refounded; /* as it was told to: once, until it is not told so any more */
     char machine_boot[DATA_DIR_BOOT_MAX]; /* io_machine_boot (recovery_stamp); NUL-terminated */
     uint32_t members_size;                /* 0: none */
     char members[DATA_DIR_MEMBERS_BYTES_MAX];

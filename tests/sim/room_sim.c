@@ -3,10 +3,10 @@
  *
  *   room_sim [first seed] [count] [--trace] [--first]
  *
- * A life fills three to six nodes, evenly or with one large tag.  Then nodes join, die, return, are
- * replaced, drained and forgotten, and the operator changes the groups and the replication factor.
- * A change often begins before the last one has ended.  The client only overwrites, so the data
- * keeps its size, and nobody says FORCE.
+ * A life fills three to six nodes, evenly or with one large tag.  Then nodes join, restart, die,
+ * return, are replaced, drained and forgotten, and the operator changes the groups and the
+ * replication factor.  A change often begins before the last one has ended.  The client only
+ * overwrites, so the data keeps its size, and nobody says FORCE.
  *
  * Invariants (sized.h reads the nodes' keyspaces, not what they report)
  *   I59  the cluster's own moves stop no write, and take no node beyond its limit
@@ -99,7 +99,7 @@ static void change(struct life *life, struct totals *totals)
 {
     struct sized *sized = &life->sized;
     uint32_t at = 1 + (uint32_t)below(life, sized->many->count - 1);
-    uint64_t kind = below(life, 10);
+    uint64_t kind = below(life, 11);
     if (kind < 2 && sized->many->count < NODES_MAX) {
         uint64_t limit = limit_draw(life);
         trace(life, "joins:", sized->many->count, limit);
@@ -110,6 +110,10 @@ static void change(struct life *life, struct totals *totals)
         command(life, totals, "CONFIG SET CLUSTER replication-factor ", 3 + below(life, 3));
     } else if (kind == 5) {
         command(life, totals, "CONFIG SET CLUSTER groups ", UINT64_C(1) << below(life, 5));
+    } else if (kind == 6 && !sized->many->is_down[at] && state_of(sized, at) == MEMBER_ACTIVE) {
+        trace(life, "restarts:", at, 0);
+        many_crash(sized->many, at, /* power_loss= */ false);
+        many_boot(sized->many, at);
     } else {
         fail_or_mend(life, totals, at);
     }

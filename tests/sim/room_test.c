@@ -235,7 +235,72 @@ TEST(a_replacement_as_large_as_the_others_fits_a_full_cluster)
     }
 }
 
-TEST(so_does_a_spare_node_and_a_node_without_a_limit)
+TEST(a_new_node_that_restarts_while_it_is_filled_is_still_new)
+{
+    struct sized sized = filled(4, 96, split);
+    many_crash(sized.many, 3, /* power_loss= */ true);
+    write_for(&sized, 5000);
+    CHECK(begins(sized_ask(&sized, "CLUSTER FORGET node4"), "+OK"));
+    cluster_on(sized.many->machines[0])->are_moves_held = true;
+    struct machine *newcomer = sized_add(&sized, LIMIT);
+    write_for(&sized, 10000);
+    CHECK(data_on(newcomer) > 0 && groups_short_of(&sized, 3) > 0);
+    many_crash(sized.many, 4, /* power_loss= */ true);
+    many_boot(sized.many, 4);
+    write_for(&sized, 3000);
+    moves_hold(&sized, false);
+    write_for(&sized, 15000);
+    CHECK_EQ(groups_short_of(&sized, 3), 0);
+    ends_well(&sized);
+}
+
+TEST(a_full_node_that_restarts_is_no_replacement)
+{
+    struct sized sized = filled(4, 80, split);
+    sized_replace(&sized, 3, TINY);
+    write_for(&sized, 15000);
+    CHECK_EQ(state_of(&sized, 3), MEMBER_UNDERSIZED);
+    many_crash(sized.many, 1, /* power_loss= */ false);
+    many_boot(sized.many, 1);
+    write_for(&sized, 15000);
+    CHECK(groups_short_of(&sized, 3) > 0 && fullest_percent(&sized) <= 90);
+    lose(&sized, 3);
+    CHECK_EQ(state_of(&sized, 3), MEMBER_DOWN);
+    ends_well(&sized);
+}
+
+TEST(small_nodes_come_in_when_they_fit_together)
+{
+    struct sized sized = filled(3, 95, on_demand);
+    for (uint32_t i = 0; i < 5; i++) {
+        (void)sized_add(&sized, LIMIT * 6 / 10);
+        write_for(&sized, 3000);
+        CHECK(i > 0 || state_of(&sized, 3) == MEMBER_UNDERSIZED);
+    }
+    write_for(&sized, 20000);
+    many_settle(sized.many, 8);
+    CHECK_EQ(members_active(&cluster_on(sized.many->machines[0])->members), 8);
+    CHECK(fullest_percent(&sized) <= 90);
+    ends_well(&sized);
+}
+
+TEST(a_copy_to_a_smaller_node_outlasts_a_little_growth)
+{
+    struct sized sized = filled(3, 66, on_demand);
+    struct machine *smaller = sized.many->machines[2];
+    moves_hold(&sized, true);
+    sized_replace(&sized, 2, LIMIT * 3 / 4);
+    write_for(&sized, 8000);
+    fill_to(&sized, 70);
+    write_for(&sized, 1000);
+    moves_hold(&sized, false);
+    write_for(&sized, 5000);
+    CHECK(data_on(smaller) > limit_on(smaller) * 9 / 10);
+    CHECK_EQ(groups_short_of(&sized, 3), 0);
+    ends_well(&sized);
+}
+
+TEST(an_equal_spare_node_and_a_node_without_a_limit_fit_a_full_cluster)
 {
     for (uint64_t limit = 0; limit <= LIMIT; limit += LIMIT) {
         struct sized sized = filled(3, 99, one_group);

@@ -93,10 +93,14 @@ void footprint_verdict_write(uint32_t group, bool takes, struct buffer *verdicts
 
 enum intake_verdict footprint_verdict_find(struct slice verdicts, uint32_t group)
 {
-    for (size_t at = 0; at + VERDICT_BYTES <= verdicts.size; at += VERDICT_BYTES) {
-        if (load_u16(verdicts.data + at) == group) {
-            return verdicts.data[at + 2] != 0 ? INTAKE_TAKEN : INTAKE_REFUSED;
+    for (size_t low = 0, high = verdicts.size / VERDICT_BYTES; low < high;) {
+        size_t middle = (low + high) / 2;
+        const char *verdict = verdicts.data + middle * VERDICT_BYTES;
+        if (load_u16(verdict) == group) {
+            return verdict[2] != 0 ? INTAKE_TAKEN : INTAKE_REFUSED;
         }
+        low = load_u16(verdict) < group ? middle + 1 : low;
+        high = load_u16(verdict) < group ? high : middle;
     }
     return INTAKE_OPEN;
 }

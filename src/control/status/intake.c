@@ -14,8 +14,12 @@
 #include "replication/consensus.h"
 #include "replication/leader_hints.h"
 
-/* A lack has to last so long before the log tells of it, and so has its end. */
-enum { NEWS_MS = 2000 };
+enum {
+    /* A lack has to last so long before the log tells of it, and so has its end. */
+    NEWS_MS = 2000,
+    /* Nodes whose limits differ by less than this part count as alike. */
+    ALIKE_PART = 16,
+};
 
 /* The node takes the groups that it is to get in this order. */
 enum urgency { URGENCY_PROMISED, URGENCY_UNREPLICATED, URGENCY_OTHER, URGENCIES };
@@ -38,15 +42,16 @@ struct inventory {
     struct footprint base;
     struct footprint share;
     bool has_data;
+    /* It has promised to take some group. */
+    bool has_begun;
     uint32_t count;
     struct arrival *arrivals;
 };
 
 struct intake {
-    /* The node was empty, and has not had its whole share since. */
-    bool is_filling;
-    /* These are the placements with this node in them, now and after a split, as of `epoch`. */
+    /* These are the placements with the `entrants`, now and after a split, as of `epoch`. */
     struct targets now, split;
+    struct node_set entrants;
     uint64_t epoch;
     struct buffer verdicts;
     /* The log has said that the node lacks room, and that has been true until `agreed_ms`. */
@@ -67,6 +72,15 @@ void intake_free(struct intake *intake)
         buffer_free(&intake->verdicts);
         mem_free(intake);
     }
+}
+
+/* What a dead node has said no longer counts. */
+static const struct footprint_report *report_of(const struct cluster *cluster, uint64_t node)
+{
+    const struct member *member = members_find(&cluster->members, node);
+    return member != NULL && cluster->footprints != NULL && liveness_of(cluster, node) < NODE_DEAD
+               ? footprints_of(cluster, member)
+               : NULL;
 }
 
 /* ── the node's groups ───────────────────────────────────────────────────────────────────────── */
@@ -102,7 +116,6 @@ static struct arrival arrival_of(struct cluster *cluster, const struct replica *
         living += votes && !is_gone(cluster, member->node);
     }
     bool is_short = config != NULL && voters < placement->replicas_count;
-    bool is_new = cluster->intake->is_filling || !cluster->readiness.is_established;
     bool is_promised =
         !replica->is_vacant || footprint_verdict_find(buffer_slice(&cluster->intake->verdicts),
                                                       replica->group) == INTAKE_TAKEN;
@@ -112,9 +125,9 @@ static struct arrival arrival_of(struct cluster *cluster, const struct replica *
         .urgency = is_promised     ? URGENCY_PROMISED
                    : lacks_replica ? URGENCY_UNREPLICATED
                                    : URGENCY_OTHER,
-        .claim = is_short && is_new ? FIT_REPLACEMENT
-                 : is_promised      ? FIT_BEGUN_COPY
-                                    : FIT_NEW_COPY,
+        .claim = is_short && cluster->meta.is_filling ? FIT_REPLACEMENT
+                 : is_promised                        ? FIT_BEGUN_COPY
+                                                      : FIT_NEW_COPY,
         .lacks_replica = lacks_replica,
         .is_needed = voters == 1 && is_short && !replica->is_vacant && !replica->is_fetching &&
                      replica_is_whole(replica),
@@ -148,23 +161,69 @@ static void inventory_make(struct cluster *cluster, struct inventory *out)
         *arrival = arrival_of(cluster, replica);
         arrival->footprint = footprint;
         out->has_data |= arrival->is_needed;
+        out->has_begun |= arrival->urgency == URGENCY_PROMISED;
+    }
+}
+
+/* A node that restarts while it is filled is still new, and one that was full before is not. */
+static void filling_follow(struct cluster *cluster, const struct inventory *inventory)
+{
+    bool is_filling = !inventory->has_data || (cluster->meta.is_filling && inventory->count > 0);
+    if (is_filling != cluster->meta.is_filling &&
+        feature_is_on(cluster->meta.cluster_version, FEATURE_FILLING_MARK)) {
+        cluster->meta.is_filling = is_filling;
+        meta_file_write_soon(cluster);
     }
 }
 
 /* ── its share ───────────────────────────────────────────────────────────────────────────────── */
 
-static void prospects_follow(struct cluster *cluster, const struct member *self)
+static bool is_no_smaller(const struct fit_node *other, const struct fit_node *own)
+{
+    bool is = true;
+    for (enum resource r = 0; r < RESOURCES; r++) {
+        uint64_t limit = own->limit.bytes[r];
+        is &= other->limit.bytes[r] == 0 || other->limit.bytes[r] >= limit - limit / ALIKE_PART;
+    }
+    return is;
+}
+
+/* Small nodes may fit together where none fits alone.  So a node expects those to come in with it
+ * that are left out, and have at least its room. */
+static struct node_set entrants_find(const struct cluster *cluster, const struct member *self,
+                                     const struct fit_node *own)
+{
+    struct node_set entrants = { 0 };
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        const struct member *member = &cluster->members.items[i];
+        const struct footprint_report *report =
+            member->state == MEMBER_UNDERSIZED ? report_of(cluster, member->number) : NULL;
+        if (member == self || (report != NULL && member->weight <= self->weight &&
+                               is_no_smaller(&report->node, own))) {
+            node_set_add(&entrants, i);
+        }
+    }
+    return entrants;
+}
+
+static void prospects_follow(struct cluster *cluster, const struct node_set *entrants)
 {
     struct intake *intake = cluster->intake;
     uint32_t partitions = cluster->meta.partitions;
     uint32_t factor = cluster_targets(cluster)->replication_factor;
-    if (intake->epoch == cluster->members.epoch) {
+    if (intake->epoch == cluster->members.epoch &&
+        memcmp(entrants, &intake->entrants, sizeof(*entrants)) == 0) {
         return;
     }
+    intake->entrants = *entrants;
     intake->epoch = cluster->members.epoch;
     struct members *list = mem_alloc(sizeof(*list));
     *list = cluster->members;
-    list->items[self - cluster->members.items].state = MEMBER_ACTIVE;
+    NODE_SET_EACH (i, entrants) {
+        list->items[i].state = MEMBER_ACTIVE;
+    }
+    targets_deinit(&intake->now);
+    targets_deinit(&intake->split);
     targets_assign(list);
     targets_follow(&intake->now, list, partitions, factor);
     if (list->settings.values[SETTING_GROUPS] == GROUPS_ON_DEMAND && list->layout.groups == 1) {
@@ -197,7 +256,8 @@ static void share_foresee(struct cluster *cluster, const struct member *self,
     if (!fit_judge(&all).is_too_small) {
         return;
     }
-    prospects_follow(cluster, self);
+    struct node_set entrants = entrants_find(cluster, self, &question->node);
+    prospects_follow(cluster, &entrants);
     struct footprint now = share_in(cluster, &cluster->intake->now);
     struct footprint split = share_in(cluster, &cluster->intake->split);
     for (enum resource r = 0; r < RESOURCES; r++) {
@@ -234,16 +294,16 @@ static struct footprint arrivals_judge(const struct fit *fit, bool is_forced,
 static void share_judge(struct cluster *cluster, const struct member *self,
                         struct inventory *inventory, struct footprint_report *report)
 {
-    struct intake *intake = cluster->intake;
     bool is_forced = cluster->members.is_forced && self->state == MEMBER_ACTIVE;
     struct fit_node *holders = mem_alloc(cluster->members.count * sizeof(*holders));
     struct fit_question question = {
         .node = report->node,
         .stage = self->state == MEMBER_UNDERSIZED ? FIT_LEFT_OUT
                  : !inventory->has_data           ? FIT_EMPTY
-                 : intake->is_filling             ? FIT_FILLING
+                 : cluster->meta.is_filling       ? FIT_FILLING
                                                   : FIT_SERVING,
         .share = inventory->share,
+        .has_begun = inventory->has_begun,
         .may_evict = true,
         .holders = holders,
         .holders_count = footprints_holders(cluster, self->number, holders),
@@ -303,8 +363,8 @@ static void note_lack(struct cluster *cluster, const struct footprint_report *re
     } else if (report->is_too_small) {
         log_event(cluster->log, LOG_ERROR, "node_too_small",
                   LOG_SLICE("reason", buffer_slice(&lack)),
-                  LOG_STR("meaning", "it gets no data until its limit is higher, or its weight "
-                                     "lower"));
+                  LOG_STR("meaning", "it gets no data until its limit is higher, or its share "
+                                     "smaller"));
     } else {
         log_event(cluster->log, report->unreplicated > 0 ? LOG_ERROR : LOG_WARN, "room_lacking",
                   LOG_SLICE("reason", buffer_slice(&lack)),
@@ -324,7 +384,7 @@ void intake_step(struct cluster *cluster, bool leads_moves)
     struct footprint_report report = { .node = footprints_measure(cluster) };
     struct inventory inventory = { .count = 0 };
     inventory_make(cluster, &inventory);
-    intake->is_filling = !inventory.has_data || (intake->is_filling && inventory.count > 0);
+    filling_follow(cluster, &inventory);
     report.has_data = inventory.has_data;
     report.has_judged = footprints_are_known(cluster);
     bool may_get_data = self->state == MEMBER_ACTIVE || self->state == MEMBER_UNDERSIZED;
@@ -343,15 +403,6 @@ void intake_step(struct cluster *cluster, bool leads_moves)
 }
 
 /* ── what others say ─────────────────────────────────────────────────────────────────────────── */
-
-/* What a dead node has said no longer counts. */
-static const struct footprint_report *report_of(const struct cluster *cluster, uint64_t node)
-{
-    const struct member *member = members_find(&cluster->members, node);
-    return member != NULL && cluster->footprints != NULL && liveness_of(cluster, node) < NODE_DEAD
-               ? footprints_of(cluster, member)
-               : NULL;
-}
 
 enum intake_verdict intake_verdict_of(const struct cluster *cluster, uint64_t node, uint32_t group)
 {

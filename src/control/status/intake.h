@@ -7,7 +7,7 @@
  *
  * The node judges anew at each tick, by the rule in sharding/fit.h.  It counts the groups that it
  * has, then those that it has promised to take, then those that lack a replica, and then the rest.
- * Nothing of this has to survive a restart.
+ * The meta file remembers only whether the node is still new.
  *
  * An empty node also judges the share that it would get at a split, or if the placement did not
  * leave it out.  The leader of the meta group follows that verdict (meta/roster.h).

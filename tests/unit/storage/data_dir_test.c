@@ -36,6 +36,7 @@ static struct data_dir_meta meta_make(uint64_t boots)
         .incarnation = boots % 2 != 0 ? UINT64_C(0xfedcba9876543210) : boots * 11,
         .is_outside = boots % 3 == 1,
         .has_refounded = boots % 4 == 1,
+        .is_filling = boots % 3 == 1,
         .refounded_sequence = boots * 17,
         .members_size = (uint32_t)(boots * 37),
     };
@@ -55,7 +56,7 @@ static bool meta_equal(const struct data_dir_meta *a, const struct data_dir_meta
            a->aof_segment == b->aof_segment && a->is_clustered == b->is_clustered &&
            a->was_lax == b->was_lax && a->incarnation == b->incarnation &&
            a->is_outside == b->is_outside && a->has_refounded == b->has_refounded &&
-           a->refounded_sequence == b->refounded_sequence &&
+           a->is_filling == b->is_filling && a->refounded_sequence == b->refounded_sequence &&
            a->clustered_sequence == b->clustered_sequence &&
            strcmp(a->machine_boot, b->machine_boot) == 0 && a->members_size == b->members_size &&
            memcmp(a->members, b->members, a->members_size) == 0;
