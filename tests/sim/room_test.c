@@ -250,7 +250,9 @@ TEST(a_new_node_that_restarts_while_it_is_filled_is_still_new)
     write_for(&sized, 3000);
     moves_hold(&sized, false);
     write_for(&sized, 15000);
-    CHECK_EQ(groups_short_of(&sized, 3), 0);
+    /* Only a new node may become so full. */
+    CHECK(data_on(newcomer) > LIMIT * 91 / 100);
+    CHECK(strstr(moves_on(newcomer).waiting_for, "node5 lacks") == NULL);
     ends_well(&sized);
 }
 
@@ -404,6 +406,17 @@ TEST(a_cache_shrinks_for_a_drain_and_a_death_but_not_for_a_merge)
     CHECK_EQ(groups_short_of(&sized, 3), 0);
     CHECK(number_of(sized_ask(&sized, "DBSIZE")) < sized.items);
     many_free(sized.many);
+}
+
+TEST(a_full_cache_keeps_its_keys_when_it_gains_a_node)
+{
+    for (uint32_t count = 3; count <= 5; count++) {
+        struct sized sized = filled(count, 99, cache);
+        (void)sized_add(&sized, LIMIT);
+        many_wait(sized.many, 15000);
+        many_settle(sized.many, count + 1);
+        ends_well(&sized);
+    }
 }
 
 TEST(a_lowered_limit_evicts_and_removes_no_voter)

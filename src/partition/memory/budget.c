@@ -183,12 +183,26 @@ struct shared {
     uint64_t quota_bytes, data_bytes;
 };
 
-static struct shared shared_with(const struct budget *budget, uint64_t node)
+static bool is_leaving(const struct budget *budget, uint32_t partition)
+{
+    const struct consensus *consensus = budget->shard->consensus;
+    uint64_t at = 0;
+    const struct raft_config *config =
+        raft_config(consensus_replica(consensus, partition)->raft, &at);
+    int self = raft_config_find(config, consensus->options.node);
+    return self < 0 || config->members[self].roles == RAFT_OUTGOING;
+}
+
+/* A node is the last to learn that it has left a group.  By then the quotas that it gets no longer
+ * include that group, so it stops counting the group against them as soon as it begins to leave. */
+enum quota_side { QUOTA_GIVER, QUOTA_TAKER };
+
+static struct shared shared_with(const struct budget *budget, uint64_t node, enum quota_side side)
 {
     const struct keyspace *keyspace = &budget->shard->keyspace;
     struct shared sum = { 0, 0 };
     for (uint32_t i = 0; i < keyspace->count; i++) {
-        if (budget_is_shared(budget, i, node)) {
+        if (budget_is_shared(budget, i, node) && (side == QUOTA_GIVER || !is_leaving(budget, i))) {
             sum.quota_bytes += quota_bytes_of(kv_stats(keyspace->partitions[i]));
             sum.data_bytes += kv_stats(keyspace->partitions[i])->data_bytes;
         }
@@ -228,7 +242,7 @@ static uint64_t quota_for(const struct budget *budget, uint64_t node, uint64_t e
         (!holds_any_group(budget->shard->consensus) && !MUTANT(MUT_EMPTY_NODE_GIVES_QUOTA))) {
         return NO_QUOTA;
     }
-    uint64_t bytes = shared_with(budget, node).quota_bytes;
+    uint64_t bytes = shared_with(budget, node, QUOTA_GIVER).quota_bytes;
     uint64_t data_bytes = budget->held.data_bytes;
     if (excess == 0) {
         return bytes + (budget->limit - budget_used(budget));
@@ -345,7 +359,7 @@ void budget_note_relief(struct budget *budget, uint32_t partition, uint64_t byte
 
 void budget_guess_quota(struct budget *budget, uint64_t node)
 {
-    uint64_t bytes = shared_with(budget, node).quota_bytes;
+    uint64_t bytes = shared_with(budget, node, QUOTA_TAKER).quota_bytes;
     (void)quota_take(budget, node, bytes - bytes / GUESSED_PART, GUESSED_QUOTA_MS);
 }
 
@@ -354,7 +368,7 @@ uint64_t budget_excess_of(const struct budget *budget, const struct quota *quota
     if (!is_in_force(budget, quota) || quota_bytes_of(&budget->held) <= quota->bytes) {
         return 0;
     }
-    struct shared shared = shared_with(budget, quota->node);
+    struct shared shared = shared_with(budget, quota->node, QUOTA_TAKER);
     if (shared.quota_bytes <= quota->bytes) {
         return 0;
     }
@@ -370,7 +384,7 @@ bool budget_has_room(const struct budget *budget, uint64_t node)
     for (uint32_t i = 0; i < budget->quotas_count; i++) {
         const struct quota *quota = &budget->quotas[i];
         if (quota->node == node && is_in_force(budget, quota)) {
-            return shared_with(budget, node).quota_bytes < quota->bytes;
+            return shared_with(budget, node, QUOTA_TAKER).quota_bytes < quota->bytes;
         }
     }
     return false;
@@ -396,8 +410,9 @@ uint64_t budget_room(const struct budget *budget, uint32_t partition, bool may_e
     for (uint32_t i = 0; i < budget->quotas_count; i++) {
         const struct quota *quota = &budget->quotas[i];
         if (is_in_force(budget, quota) && budget_is_shared(budget, partition, quota->node)) {
-            room = lower_room(room, quota->bytes,
-                              may_evict ? 0 : shared_with(budget, quota->node).quota_bytes);
+            room = lower_room(
+                room, quota->bytes,
+                may_evict ? 0 : shared_with(budget, quota->node, QUOTA_TAKER).quota_bytes);
         }
     }
     return room;
