@@ -104,6 +104,8 @@ static void draw_members(struct sim_plan *plan, struct prng *prng)
     }
     if (plan->sync != AOF_SYNC_ALWAYS) { /* node1 may lose something: then the others must not */
         lose_nobody(plan);
+        /* After a drain, node1 and one node whose sync has failed may be half of the voters. */
+        plan->machine.sync_error_ppm = 0;
     }
     if (prng_chance(prng, 3, 4)) { /* who lives is drained; rarely somebody is taken for dead */
         plan->weights[FAULT_DRAIN] = between(prng, 1, 6);
