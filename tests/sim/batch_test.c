@@ -102,6 +102,8 @@ TEST(a_pipeline_takes_two_entries_in_each_group)
 {
     struct scene scene = scene_grouped(1);
     uint64_t entries = entries_of(&scene), rounds = stats_of(&scene)->rounds;
+    /* A pipeline that arrives in two segments is two batches. */
+    sim_world_options(scene.nodes.world)->segment_bytes_max = UINT32_MAX;
     send_for_all(scene.coordinator, "INCR");
     CHECK_EQ(count_of(heard(scene.coordinator, 50), ":1\r\n"), KEYS);
     CHECK_EQ(entries_of(&scene) - entries, 2 * GROUPS);
