@@ -298,6 +298,7 @@ static void host_moves(struct cluster *cluster, struct host_moves *out)
     out->disk_lacking = shortage.disk_bytes;
     out->replicas_without_room = shortage.replicas;
     out->nodes_too_small = shortage.small_nodes;
+    out->is_forced = cluster->members.is_forced;
 }
 
 static enum host_change host_force_moves(struct cluster *cluster)

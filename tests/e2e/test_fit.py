@@ -82,6 +82,9 @@ class Room(harness.TestCase):
         third.start()
         await_true("it says so", lambda: "event=node_too_small" in third.log())
         self.assertEqual(self.metric("nodes_too_small"), 1)
+        doctor = subprocess.run([harness.MINIDB_CLI, "-p", str(first.port), "doctor"],
+                                capture_output=True, text=True, timeout=60, check=False)
+        self.assertIn("room: A member is too small", doctor.stdout)
         self.assertEqual(third.command("SET", "key:0", "through the small node"), "OK")
         self.assertEqual(first.command("DBSIZE"), 20_000)
         third.command("CONFIG", "SET", "maxmemory", "8g")

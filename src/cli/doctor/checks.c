@@ -75,6 +75,18 @@ static void damage(struct exam *exam, const struct doctor_node *node)
     }
 }
 
+static void room(struct exam *exam, const struct doctor_node *node)
+{
+    double replicas = info(exam, node, "replicas_without_room");
+    if (info(exam, node, "nodes_too_small") > 0) {
+        FIND("A member is too small for its share, and gets no data.",
+             .advice = "Its log says `node_too_small`, and by how much to raise its limit.");
+    } else if (replicas > 0) {
+        FIND(SAY("Partitions lack %.0f replicas, for which no node has room.", replicas),
+             .advice = "Raise the limits by what `MIGRATE STATUS` says, or add a node.");
+    }
+}
+
 static void few_nodes(struct exam *exam, const struct doctor_node *node)
 {
     double wanted = exam->facts->nodes_count < 3
@@ -589,6 +601,8 @@ const struct doctor_check doctor_checks[] = {
       "One more failure can cost the majority." },
     { "damage", OF_NODE, damage, "docs/operations/RECOVERY.md#damage",
       "Keys can be unavailable, or be lost with the next failure." },
+    { "room", OF_CLUSTER, room, "docs/operations/CLUSTER.md#room-for-moves",
+      "The cluster can survive fewer failures than it seems to." },
     { "few-nodes", OF_CLUSTER, few_nodes, "docs/operations/CLUSTER.md#add-a-node",
       "It survives fewer failures than it should: with one or two nodes, none." },
     { "few-replicas", OF_CLUSTER, few_replicas, "docs/start/SIZING.md",

@@ -115,7 +115,7 @@ bool forecast_fits(struct cluster *cluster, struct slice change, bool may_evict,
     }
     buffer_append_slice(why, buffer_slice(&names));
     if (lacking > NAMED_MAX) {
-        buffer_printf(why, ", and %u more nodes lack room", lacking - NAMED_MAX);
+        buffer_printf(why, ", and %u nodes lack room in all", lacking);
     }
     targets_deinit(&forecast->targets);
     mem_free(forecast);

@@ -48,9 +48,11 @@ static bool move_blame(const struct cluster *cluster, const struct move *move, c
         CLEANUP(buffer_free) struct buffer lack = { 0 };
         if (intake_verdict_of(cluster, move->to[i], move->group) == INTAKE_REFUSED &&
             intake_lack_write(cluster, move->to[i], &lack)) {
-            (void)snprintf(out, size,
-                           "%s needs room: %.*s; raise that, add a node, or send CLUSTER FORCE",
-                           who, (int)lack.size, lack.data);
+            /* FORCE would shrink the whole cluster to the size of a node that is too small. */
+            (void)snprintf(out, size, "%s needs room: %.*s; %s", who, (int)lack.size, lack.data,
+                           intake_is_too_small(cluster, move->to[i])
+                               ? "raise that, since the node is too small for any data"
+                               : "raise that, add a node, or send CLUSTER FORCE");
             return true;
         }
     }

@@ -413,13 +413,19 @@ enum intake_verdict intake_verdict_of(const struct cluster *cluster, uint64_t no
     return report != NULL ? footprint_verdict_find(report->verdicts, group) : INTAKE_OPEN;
 }
 
+bool intake_is_too_small(const struct cluster *cluster, uint64_t node)
+{
+    const struct footprint_report *report = report_of(cluster, node);
+    return report != NULL && report->is_too_small;
+}
+
 struct shortage intake_shortage(const struct cluster *cluster)
 {
     struct shortage sum = { 0 };
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         const struct member *member = &cluster->members.items[i];
         const struct footprint_report *report = report_of(cluster, member->number);
-        sum.small_nodes += report != NULL && report->is_too_small;
+        sum.small_nodes += intake_is_too_small(cluster, member->number);
         if (report != NULL && member->state == MEMBER_ACTIVE) {
             sum.memory_bytes += footprint_memory(&report->lack);
             sum.disk_bytes += report->lack.bytes[RESOURCE_DISK];

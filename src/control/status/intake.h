@@ -30,6 +30,7 @@ void intake_step(struct cluster *cluster, bool leads_moves);
 
 /* Returns what a node has said of a group.  Below cluster version 0.8 it takes any. */
 enum intake_verdict intake_verdict_of(const struct cluster *cluster, uint64_t node, uint32_t group);
+bool intake_is_too_small(const struct cluster *cluster, uint64_t node);
 
 /* This is what the living members lack together. */
 struct shortage {

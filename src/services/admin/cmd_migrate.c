@@ -33,7 +33,7 @@ static void move_reply(struct reply *reply, struct host *host, const struct host
 static void time_left_reply(struct reply *reply, const struct host_moves *moves)
 {
     reply_text(reply, "seconds_left");
-    if (moves->bytes_per_second > 0) {
+    if (moves->running > 0 && moves->bytes_per_second > 0) {
         reply_integer(reply, (int64_t)(moves->bytes_left / moves->bytes_per_second));
     } else if (moves->running + moves->waiting == 0) {
         reply_integer(reply, 0);
@@ -58,7 +58,7 @@ void migrate_command(struct command_ctx *ctx)
     for (uint32_t at = 0; host->control->move_next(host->cluster, &at, &move);) {
         count++;
     }
-    reply_map(reply, 10);
+    reply_map(reply, 11);
     reply_field_integer(reply, "running", moves.running);
     reply_field_integer(reply, "waiting", moves.waiting);
     reply_field_integer(reply, "bytes_left", moves.bytes_left);
@@ -73,6 +73,7 @@ void migrate_command(struct command_ctx *ctx)
     reply_field_integer(reply, "memory_lacking", moves.memory_lacking);
     reply_field_integer(reply, "disk_lacking", moves.disk_lacking);
     reply_field_integer(reply, "replicas_without_room", moves.replicas_without_room);
+    reply_field_integer(reply, "forced", moves.is_forced);
 }
 
 /* REBALANCE */

@@ -112,6 +112,8 @@ struct host_moves {
     /* So many replicas of partitions are missing for lack of room. */
     uint32_t replicas_without_room;
     uint32_t nodes_too_small;
+    /* The operator has said FORCE, so no move waits for room. */
+    bool is_forced;
 };
 
 /* This is what CLUSTER DRAIN asks for. */

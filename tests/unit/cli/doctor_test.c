@@ -23,7 +23,7 @@ static const char sound[] =
     "*Otls-auth-clients=no;*Ochaos=no;*Omaxmemory-policy=noeviction;*Ometrics-port=2;"
     "*Iuptime_in_seconds=100000;*Atimeout=0;*Sreplication-factor=3;*Sgroups=on-demand;*"
     "Sindependent=;"
-    "*Isecrets_overriding_include=;"
+    "*Isecrets_overriding_include=;*Ireplicas_without_room=0;*Inodes_too_small=0;"
     "*Udefault=on #1 ~* +@all;*Ubackup=on #2 %R~* -@all +readout;"
     "*Ushop=on #3 ~shop:* +@all -@dangerous;";
 
@@ -34,6 +34,8 @@ static const struct {
     { "", NULL, "0 findings on 3 nodes." },
     { "2Iready=0;2Inot_ready_reason=loading;", "node-down on 2", "loading" },
     { "1Ifiles_damaged=1;3Ipartitions_disputed=1;", "damage on 1, 3", "" },
+    { "*Ireplicas_without_room=12;", "room", "lack 12 replicas" },
+    { "*Inodes_too_small=1;", "room", "too small" },
     { "*Sreplication-factor=5;", "few-nodes", "3 of the 5" },
     { "*Sreplication-factor=2;", "few-replicas", "" },
     { "*Mzone=a;", "zones", "one zone" },

@@ -467,11 +467,11 @@ TEST(partitions_on_their_way)
     struct fixture f;
     begin(&f);
     ANSWERS("MIGRATE STATUS",
-            "*20\r\n$7\r\nrunning\r\n:0\r\n$7\r\nwaiting\r\n:0\r\n$10\r\n"
+            "*22\r\n$7\r\nrunning\r\n:0\r\n$7\r\nwaiting\r\n:0\r\n$10\r\n"
             "bytes_left\r\n:0\r\n$16\r\nbytes_per_second\r\n:0\r\n$12\r\n"
             "seconds_left\r\n:0\r\n$5\r\nmoves\r\n*0\r\n$11\r\nwaiting_for\r\n$0\r\n\r\n"
             "$14\r\nmemory_lacking\r\n:0\r\n$12\r\ndisk_lacking\r\n:0\r\n"
-            "$21\r\nreplicas_without_room\r\n:0\r\n");
+            "$21\r\nreplicas_without_room\r\n:0\r\n$6\r\nforced\r\n:0\r\n");
     f.fake.moves = (struct host_moves){ .running = 1, .waiting = 1, .bytes_left = 1000 };
     f.fake.move = (struct host_move){
         .partition = 4, .to_count = 1, .phase = "copying", .bytes = 1000, .bytes_left = 250
