@@ -11,8 +11,10 @@
  * A file that is fed gets its HEADER once more before the SYNC.  One that is kept open is indexed
  * while it is verified, and has a REOPEN before the RENAME.
  *
- * Anything that goes wrong before the rename leads to ABANDON: close, delete, FAILED.  Failing to
- * delete an old generation is not a failure: it is tried again by the next snapshot.
+ * Anything that goes wrong before the rename leads to ABANDON: close, delete, sync the directory,
+ * FAILED.  A file system may keep the blocks of a deleted file until that sync, and a file that did
+ * not fit has all that were free.  Failing to delete an old generation is not a failure: it is
+ * tried again by the next snapshot.
  *
  * Only the loop's thread runs this; encoding and verifying are done in bounded steps.
  *
@@ -54,6 +56,7 @@ enum phase {
     PHASE_DONE,
     PHASE_ABANDON_CLOSE,
     PHASE_ABANDON_DELETE,
+    PHASE_ABANDON_SYNC_DIR,
     PHASE_FAILED,
 };
 
@@ -283,6 +286,7 @@ enum snapshot_state snapshot_writer_state(const struct snapshot_writer *writer)
     case PHASE_PRUNE:
     case PHASE_ABANDON_CLOSE:
     case PHASE_ABANDON_DELETE:
+    case PHASE_ABANDON_SYNC_DIR:
         return SNAPSHOT_WAITING;
     }
     UNREACHABLE();
@@ -407,9 +411,9 @@ static void rename_start(struct snapshot_writer *writer)
     submit(writer, IO_FILE_RENAME);
 }
 
-static void sync_dir_start(struct snapshot_writer *writer)
+static void sync_dir_start(struct snapshot_writer *writer, enum phase phase)
 {
-    writer->phase = PHASE_SYNC_DIR;
+    writer->phase = phase;
     writer->op.path = writer->dir;
     submit(writer, IO_FILE_SYNC_DIR);
 }
@@ -460,8 +464,9 @@ void snapshot_writer_on_event(struct snapshot_writer *writer, const struct io_ev
     int64_t result = writer->op.result;
     writer->busy = false;
     writer->op = (struct io_file_op){ 0 };
-    bool is_abandoning =
-        writer->phase == PHASE_ABANDON_CLOSE || writer->phase == PHASE_ABANDON_DELETE;
+    bool is_abandoning = writer->phase == PHASE_ABANDON_CLOSE ||
+                         writer->phase == PHASE_ABANDON_DELETE ||
+                         writer->phase == PHASE_ABANDON_SYNC_DIR;
     if (result < 0 && !is_abandoning) {
         on_error(writer, (int)result);
         return;
@@ -491,7 +496,7 @@ void snapshot_writer_on_event(struct snapshot_writer *writer, const struct io_ev
         rename_start(writer);
         break;
     case PHASE_RENAME:
-        sync_dir_start(writer);
+        sync_dir_start(writer, PHASE_SYNC_DIR);
         break;
     case PHASE_SYNC_DIR:
         list_start(writer);
@@ -506,6 +511,9 @@ void snapshot_writer_on_event(struct snapshot_writer *writer, const struct io_ev
         delete_start(writer);
         break;
     case PHASE_ABANDON_DELETE:
+        sync_dir_start(writer, PHASE_ABANDON_SYNC_DIR);
+        break;
+    case PHASE_ABANDON_SYNC_DIR:
         finish(writer, PHASE_FAILED);
         break;
     case PHASE_IDLE:
