@@ -211,33 +211,57 @@ static bool items_delete(struct machine *machine, uint32_t first, uint32_t end)
     return is_done;
 }
 
+/* Fills the disks with the items from `first` on, deletes most, and writes again. */
+static void check_space_comes_back(const struct several *nodes, uint32_t first)
+{
+    struct machine *machine = nodes->leader;
+    uint32_t end = write_until_refused(machine, first, 4800);
+    CHECK(values_on(machine).unsaved_bytes <= 2 * (uint64_t)SMALL_ROOM);
+    CHECK(items_are(machine, 0, end, 0, "STRONG"));
+    CHECK(items_delete(machine, 64, end));
+    wait_ms(nodes, 30000);
+    items_put(machine, 64, 464, 1);
+    wait_ms(nodes, 1000);
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        CHECK(items_are(nodes->machines[i], 0, 64, 0, "ANY"));
+        CHECK(items_are(nodes->machines[i], 64, 464, 1, "ANY"));
+    }
+    end_well(nodes);
+}
+
+/* Others have taken half of the log's reserve. */
 TEST(on_a_full_disk_reads_and_deletions_go_on_and_give_space_back)
 {
     enum { COUNT = 1600 };
-    for (uint32_t count = 1; count <= 3; count += 2) {
-        struct several nodes = tiered(4, count);
-        struct machine *machine = nodes.leader;
-        for (uint32_t i = 0; i < count; i++) {
-            set_room(nodes.machines[i], SMALL_ROOM);
+    for (uint64_t seed = 1; seed <= 16; seed++) {
+        for (uint32_t count = 1; count <= 3; count += 2) {
+            struct several nodes = tiered(seed, count);
+            for (uint32_t i = 0; i < count; i++) {
+                set_room(nodes.machines[i], SMALL_ROOM);
+            }
+            items_put(nodes.leader, 0, COUNT, 0);
+            cool_all(&nodes);
+            for (uint32_t i = 0; i < count; i++) {
+                struct sim_node *node = nodes.machines[i]->node;
+                sim_disk_capacity_set(node, sim_disk_used(node) + (512 << 10));
+            }
+            check_space_comes_back(&nodes, COUNT);
         }
-        items_put(machine, 0, COUNT, 0);
-        cool_all(&nodes);
-        for (uint32_t i = 0; i < count; i++) {
-            struct sim_node *node = nodes.machines[i]->node;
-            sim_disk_capacity_set(node, sim_disk_used(node) + (512 << 10));
+    }
+}
+
+/* Only the node writes to its disk.  The sizes differ, so that it fills at each point of a segment. */
+TEST(snapshots_leave_the_room_that_deletions_need)
+{
+    for (uint64_t seed = 1; seed <= 10; seed++) {
+        for (uint32_t count = 1; count <= 3; count += 2) {
+            struct several nodes = TIERED(seed, count, "aof-segment-size", "1mb");
+            for (uint32_t i = 0; i < count; i++) {
+                set_room(nodes.machines[i], SMALL_ROOM);
+                sim_disk_capacity_set(nodes.machines[i]->node, (6000 + 100 * seed) << 10);
+            }
+            check_space_comes_back(&nodes, 0);
         }
-        uint32_t end = write_until_refused(machine, COUNT, 3 * COUNT);
-        CHECK(values_on(machine).unsaved_bytes <= 2 * (uint64_t)SMALL_ROOM);
-        CHECK(items_are(machine, 0, end, 0, "STRONG"));
-        CHECK(items_delete(machine, 64, end));
-        wait_ms(&nodes, 30000);
-        items_put(machine, 64, 464, 1);
-        wait_ms(&nodes, 1000);
-        for (uint32_t i = 0; i < count; i++) {
-            CHECK(items_are(nodes.machines[i], 0, 64, 0, "ANY"));
-            CHECK(items_are(nodes.machines[i], 64, 464, 1, "ANY"));
-        }
-        end_well(&nodes);
     }
 }
 

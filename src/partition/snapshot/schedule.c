@@ -78,6 +78,18 @@ static bool round_fits(const struct shard *shard)
     return (keys > 0 ? needed + most : 0) < aof_stats(shard->aof).free_bytes;
 }
 
+uint64_t schedule_room_needed(const struct schedule *schedule, uint32_t partition,
+                              uint64_t file_bytes)
+{
+    enum { UNSEEN_BYTES = 8 << 20 }; /* more than the log takes between two looks at the disk */
+    if (file_bytes <= schedule->filed[partition][1].bytes) {
+        return 0;
+    }
+    uint64_t needed = file_bytes + schedule_reserve_bytes(schedule->shard);
+    uint64_t taken = schedule->filed_since_look + UNSEEN_BYTES;
+    return aof_stats(schedule->shard->aof).free_bytes < needed + taken ? needed : 0;
+}
+
 /* ── a growing log ───────────────────────────────────────────────────────────────────────────── */
 
 /* Of files that an earlier process or another node has written nothing is known. */

@@ -10,6 +10,7 @@
  * two rounds, and for the log that is written meanwhile.  When that ends, a round is due at once.
  *
  * On a full disk rounds follow deletions, until the log lets go of what is not held any more.
+ * They need the log's reserve, so the other files that a node writes by itself leave it free.
  */
 #pragma once
 
@@ -57,6 +58,10 @@ void schedule_tick(struct schedule *schedule, bool is_in_round);
 bool schedule_is_due(struct schedule *schedule);
 /* Whether the disk has room for views to keep two replaced files of each partition. */
 bool schedule_has_room_for_views(const struct schedule *schedule);
+/* The free space that the partition's next file needs if it is to leave the reserve.  0: the disk
+ * need not be asked, since it has plenty, or gets as much back from the older generation. */
+uint64_t schedule_room_needed(const struct schedule *schedule, uint32_t partition,
+                              uint64_t file_bytes);
 
 void schedule_round_begins(struct schedule *schedule);
 /* The partition has a new newest file. */

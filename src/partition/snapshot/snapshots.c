@@ -81,6 +81,7 @@ int snapshots_start(struct snapshots *snapshots)
         return -EALREADY;
     }
     snapshots->is_running = true;
+    snapshots->is_routine = false;
     snapshots->has_failed = false;
     snapshots->next_group = 0;
     snapshots->files = 0;
@@ -131,6 +132,7 @@ void snapshots_step(struct snapshots *snapshots)
         schedule_is_due(&snapshots->schedule)) {
         int started = snapshots_start(snapshots);
         ASSERT(started == 0);
+        snapshots->is_routine = snapshots->schedule.rounds_to_free == 0;
     }
     struct tier *tier = snapshots->shard->tier;
     if (LIKELY(!snapshots->is_running && snapshots->view == NULL && tier == NULL)) {
@@ -356,6 +358,11 @@ static void group_write(struct snapshots *snapshots)
     if (aof_stats(snapshots->shard->aof).synced_sequence <= snapshots->view_sequence) {
         aof_sync_soon(snapshots->shard->aof);
         return;
+    }
+    if (snapshots->is_single || snapshots->is_routine) {
+        snapshot_writer_need_room(
+            snapshots->writer,
+            schedule_room_needed(&snapshots->schedule, snapshots->group, snapshots->view_bytes));
     }
     snapshots->meta.aux = buffer_slice(&snapshots->aux);
     snapshot_writer_begin(snapshots->writer, &snapshots->meta, snapshots->view);

@@ -38,6 +38,7 @@ struct snapshots {
     uint64_t identity;
     struct schedule schedule;
     bool is_running;
+    bool is_routine;           /* only the log's growth has called for the round */
     uint32_t next_group;       /* of the running round */
     uint32_t group;            /* being written */
     bool is_single;            /* the last file that was begun belongs to no round */

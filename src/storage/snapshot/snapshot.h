@@ -68,6 +68,8 @@ bool snapshot_writer_is_busy(const struct snapshot_writer *writer);
 void snapshot_writer_free(struct snapshot_writer *writer);
 /* Before begin: the next file is to serve cold values (cold_file.h). */
 void snapshot_writer_keep_open(struct snapshot_writer *writer, struct cold_files *files);
+/* Before begin: the next file fails with ENOSPC unless the disk has so many bytes free. */
+void snapshot_writer_need_room(struct snapshot_writer *writer, uint64_t bytes);
 /* Begins a file for the view's partition.  The view stays the caller's; it must live until the
  * state is DONE or FAILED (or the writer is freed).  NULL: the caller feeds the blocks. */
 void snapshot_writer_begin(struct snapshot_writer *writer, const struct snapshot_meta *meta,

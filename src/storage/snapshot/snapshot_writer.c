@@ -9,7 +9,8 @@
  *         ->  LIST  ->  PRUNE ... (old generations)  ->  DONE
  *
  * A file that is fed gets its HEADER once more before the SYNC.  One that is kept open is indexed
- * while it is verified, and has a REOPEN before the RENAME.
+ * while it is verified, and has a REOPEN before the RENAME.  One that needs a certain room has a
+ * LOOK at the free space before the OPEN.
  *
  * Anything that goes wrong before the rename leads to ABANDON: close, delete, sync the directory,
  * FAILED.  A file system may keep the blocks of a deleted file until that sync, and a file that did
@@ -42,6 +43,7 @@ enum {
 
 enum phase {
     PHASE_IDLE,
+    PHASE_LOOK,
     PHASE_OPEN,
     PHASE_WRITE,
     PHASE_HEADER,
@@ -76,6 +78,7 @@ struct snapshot_writer {
     struct snapshot_meta meta;
     struct kv_view *view; /* the caller's */
     struct snapshot_totals totals;
+    uint64_t room_bytes; /* See snapshot_writer_need_room. */
 
     /* Without a view. */
     struct buffer fed; /* entries that are in no block yet */
@@ -106,6 +109,7 @@ struct snapshot_writer {
 };
 
 static void submit(struct snapshot_writer *writer, enum io_file_kind kind);
+static void open_start(struct snapshot_writer *writer);
 static void write_start(struct snapshot_writer *writer);
 static void block_begin(struct snapshot_writer *writer);
 static void encode(struct snapshot_writer *writer, uint32_t budget);
@@ -191,6 +195,12 @@ void snapshot_writer_keep_open(struct snapshot_writer *writer, struct cold_files
     writer->index.hash_seed = files->hash_seed;
 }
 
+void snapshot_writer_need_room(struct snapshot_writer *writer, uint64_t bytes)
+{
+    ASSERT(writer->phase == PHASE_IDLE);
+    writer->room_bytes = bytes;
+}
+
 void snapshot_writer_begin(struct snapshot_writer *writer, const struct snapshot_meta *meta,
                            struct kv_view *view)
 {
@@ -216,10 +226,13 @@ void snapshot_writer_begin(struct snapshot_writer *writer, const struct snapshot
         return;
     }
     begin_encode(writer, meta);
-    writer->phase = PHASE_OPEN;
-    writer->op.path = path_of_file(writer, writer->path, /* temporary= */ true);
-    writer->op.flags = IO_FILE_RDWR | IO_FILE_CREATE | IO_FILE_TRUNC;
-    submit(writer, IO_FILE_OPEN);
+    if (writer->room_bytes == 0) {
+        open_start(writer);
+        return;
+    }
+    writer->phase = PHASE_LOOK;
+    writer->op.path = writer->dir;
+    submit(writer, IO_FILE_FREE_SPACE);
 }
 
 size_t snapshot_writer_feed(struct snapshot_writer *writer, struct slice body, uint32_t entries)
@@ -276,6 +289,7 @@ enum snapshot_state snapshot_writer_state(const struct snapshot_writer *writer)
         return writer->is_full || !has_input(writer) ? SNAPSHOT_WAITING : SNAPSHOT_READY;
     case PHASE_VERIFY:
         return writer->busy ? SNAPSHOT_WAITING : SNAPSHOT_READY;
+    case PHASE_LOOK:
     case PHASE_HEADER:
     case PHASE_SYNC:
     case PHASE_CLOSE:
@@ -337,6 +351,7 @@ static void finish(struct snapshot_writer *writer, enum phase phase)
     buffer_free(&writer->fed);
     snapshot_index_free(&writer->index);
     writer->cold_files = NULL;
+    writer->room_bytes = 0;
     writer->view = NULL;
     writer->phase = phase;
 }
@@ -353,6 +368,14 @@ static void submit(struct snapshot_writer *writer, enum io_file_kind kind)
     writer->op.owner = writer;
     writer->busy = true;
     io_file_submit(writer->io, &writer->op);
+}
+
+static void open_start(struct snapshot_writer *writer)
+{
+    writer->phase = PHASE_OPEN;
+    writer->op.path = path_of_file(writer, writer->path, /* temporary= */ true);
+    writer->op.flags = IO_FILE_RDWR | IO_FILE_CREATE | IO_FILE_TRUNC;
+    submit(writer, IO_FILE_OPEN);
 }
 
 static void close_start(struct snapshot_writer *writer, enum phase phase)
@@ -429,7 +452,9 @@ static void list_start(struct snapshot_writer *writer)
 /* An operation has failed.  Behind the rename there is only tidying up, which can wait. */
 static void on_error(struct snapshot_writer *writer, int error)
 {
-    if (writer->phase == PHASE_LIST) {
+    if (writer->phase == PHASE_LOOK) {
+        open_start(writer); /* the disk cannot tell, so the writes will */
+    } else if (writer->phase == PHASE_LIST) {
         finish(writer, PHASE_DONE);
     } else if (writer->phase == PHASE_PRUNE) {
         prune_next(writer);
@@ -472,6 +497,13 @@ void snapshot_writer_on_event(struct snapshot_writer *writer, const struct io_ev
         return;
     }
     switch (writer->phase) {
+    case PHASE_LOOK:
+        if ((uint64_t)result < writer->room_bytes) {
+            abandon(writer, -ENOSPC);
+        } else {
+            open_start(writer);
+        }
+        break;
     case PHASE_OPEN:
         on_open(writer, result);
         break;
