@@ -218,6 +218,11 @@ static void check_space_comes_back(const struct several *nodes, uint32_t first)
     uint32_t end = write_until_refused(machine, first, 4800);
     CHECK(values_on(machine).unsaved_bytes <= 2 * (uint64_t)SMALL_ROOM);
     CHECK(items_are(machine, 0, end, 0, "STRONG"));
+    /* Values that cannot be saved fill the room now.  What is left may be less than one pipeline
+     * reads, and then the loop has to wait for the disk. */
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        tier_on(nodes->machines[i])->files.stats.blocking_reads = 0;
+    }
     CHECK(items_delete(machine, 64, end));
     wait_ms(nodes, 30000);
     items_put(machine, 64, 464, 1);
@@ -250,7 +255,7 @@ TEST(on_a_full_disk_reads_and_deletions_go_on_and_give_space_back)
     }
 }
 
-/* Only the node writes to its disk.  The sizes differ, so that it fills at each point of a segment. */
+/* Only the node writes to its disk.  The sizes make it fill at each point of a segment. */
 TEST(snapshots_leave_the_room_that_deletions_need)
 {
     for (uint64_t seed = 1; seed <= 10; seed++) {

@@ -482,6 +482,15 @@ static void abandon(struct snapshot_writer *writer, int error)
     }
 }
 
+static void on_look(struct snapshot_writer *writer, uint64_t free_bytes)
+{
+    if (free_bytes < writer->room_bytes) {
+        abandon(writer, -ENOSPC);
+    } else {
+        open_start(writer);
+    }
+}
+
 void snapshot_writer_on_event(struct snapshot_writer *writer, const struct io_event *event)
 {
     ASSERT(event->kind == IO_EVENT_FILE && event->file_op == &writer->op);
@@ -498,11 +507,7 @@ void snapshot_writer_on_event(struct snapshot_writer *writer, const struct io_ev
     }
     switch (writer->phase) {
     case PHASE_LOOK:
-        if ((uint64_t)result < writer->room_bytes) {
-            abandon(writer, -ENOSPC);
-        } else {
-            open_start(writer);
-        }
+        on_look(writer, (uint64_t)result);
         break;
     case PHASE_OPEN:
         on_open(writer, result);
