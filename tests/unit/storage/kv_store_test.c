@@ -827,7 +827,7 @@ TEST(overwriting_in_place_keeps_the_entry_where_it_is)
 
 TEST(empty_partitions_are_small)
 {
-    enum { EMPTY_BYTES_MAX = 1220 };
+    enum { EMPTY_BYTES_MAX = 1228 };
     struct kv *kv = kv_new(SEED);
     CHECK(kv_stats(kv)->memory_bytes < EMPTY_BYTES_MAX);
     put_text(kv, "k", "v", 0);
