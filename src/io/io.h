@@ -42,7 +42,8 @@ void io_machine_boot(struct io *io, char out[IO_MACHINE_BOOT_BYTES]);
 /* The machine is a virtual one, as far as it says: it may be paused, and its clocks with it. */
 bool io_is_virtual(struct io *io);
 
-/* Processors that this process may use.  0: there are no threads at all, as in the simulator. */
+/* Returns how many processors this process could use at the first call.  0: there are no threads at
+ * all, as in the simulator. */
 uint32_t io_processors(struct io *io);
 /* What the process's cgroup allows, a container's or a service's.  0: all that the machine has. */
 struct io_quota {

@@ -21,6 +21,7 @@ class Costs(harness.TestCase):
     def setUp(self):
         server = self.enterContext(harness.Server("--appendfsync", "no",
                                                   "--enable-debug-command", "yes"))
+        self.server = server
         self.connection = wire.Tcp(server.port, "minidb").connect("resp2")
         self.addCleanup(self.connection.close)
 
@@ -75,6 +76,20 @@ class Costs(harness.TestCase):
         self.fill("EXEC", lambda n: "5 XADD x * a 1")
         self.call("XREADGROUP GROUP g c STREAMS x >")
         self.often("XREADGROUP GROUP g d CLAIM 3600000 STREAMS x >", None)
+
+    def reads_of_files(self):
+        """Counts calls of read().  Those on sockets are recv(), and not among them."""
+        with open(f"/proc/{self.server.process.pid}/io", encoding="ascii") as file:
+            return int(dict(line.split(": ") for line in file)["syscr"])
+
+    def test_reports_read_at_most_the_resident_size(self):
+        times = 200
+        for line, files in (("INFO", 1), ("INFO memory", 1), ("INFO cpu", 1), ("STATS", 1),
+                            ("MEMORY STATS", 1), ("INFO replication", 0), ("HELLO", 0)):
+            before = self.reads_of_files()
+            for _ in range(times):
+                self.call(line)
+            self.assertLess(self.reads_of_files() - before, (files + 0.75) * times, line)
 
 
 harness.main()

@@ -102,6 +102,8 @@ struct epoll_io {
     int epoll_fd;
     int wake_fd;
     bool has_pwait2;
+    /* This is read once, at its first use, because that opens the files of the cgroup. */
+    uint32_t processors;
     uint32_t accepts_left, datagrams_left;
     uint32_t keepalive_s;
     struct io_address datagram_from; /* of the packet handed out last */
@@ -243,8 +245,11 @@ static void epoll_machine_boot(struct io *io, char *out)
 
 static uint32_t epoll_processors(struct io *io)
 {
-    (void)io;
-    return io_machine_processors();
+    struct epoll_io *epoll = epoll_from(io);
+    if (epoll->processors == 0) {
+        epoll->processors = io_machine_processors();
+    }
+    return epoll->processors;
 }
 
 static struct io_quota epoll_quota(struct io *io)
