@@ -238,3 +238,19 @@ struct forecast forecast_reply(const struct shard *shard, const struct command *
     }
     return sum;
 }
+
+uint64_t forecast_small_values(const struct shard *shard, const struct call *call)
+{
+    uint64_t bytes = 0;
+    for (struct key_walk walk = { 0 }; call_key_next(call, &walk);) {
+        struct slice key = call->argv[walk.at];
+        const struct kv *kv = shard->keyspace.partitions[keyspace_partition(&shard->keyspace, key)];
+        const struct kv_entry *entry = kv_peek_head(kv, key, kv_hash(kv, key));
+        bool is_small = entry != NULL &&
+                        (kv_entry_is_stub(entry) ? !kv_stub_of(entry).was_shared
+                                                 : (kv_entry_flags(entry) & KV_ENTRY_SHARED) == 0);
+        bytes += is_small ? kv_entry_value_size(entry) + ITEM_FRAMING_BYTES : 0;
+    }
+    bool may_repeat = forecast_shapes[call->command->id] == SHAPE_COUNTED;
+    return may_repeat ? bytes * counted(call, /* items= */ 1) : bytes;
+}

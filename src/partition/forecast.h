@@ -6,7 +6,8 @@
  * under way at once, and never what a request does.
  *
  * Only long strings and large collections are looked up, and only in partitions that have some.
- * All other values have at most KV_INLINE_VALUE_MAX bytes, and count as nothing.
+ * All other values have at most KV_INLINE_VALUE_MAX bytes, and count as nothing.  Where that is too
+ * rough, forecast_small_values looks them up.
  *
  * Read next: network/server/conn_window.c.
  */
@@ -47,6 +48,10 @@ static inline bool forecast_is_needed(const struct command *command, uint32_t ar
 /* The arguments need not have been checked. */
 struct forecast forecast_reply(const struct shard *shard, const struct command *command,
                                uint32_t argc, const struct slice *argv);
+
+/* Returns the bytes that forecast_reply leaves out: each small value counts as a whole.  The call
+ * is no transaction, and has the right number of arguments. */
+uint64_t forecast_small_values(const struct shard *shard, const struct call *call);
 
 /* Of all of the key's value, which lies in this partition. */
 uint64_t forecast_value_bytes(const struct shard *shard, uint32_t partition, struct slice key);

@@ -9,6 +9,7 @@
 #include "several.h"
 
 #include "base/hash.h"
+#include "network/server/conn.h"
 #include "request/exec/forward/forward.h"
 #include "workload/workload.h"
 
@@ -126,6 +127,58 @@ TEST(the_searches_of_a_pipeline_share_a_read_index)
     CHECK_EQ(waits_of(nodes.first, search, 16), 1);
     CHECK_EQ(waits_of(nodes.first, search, 17), 2);
     CHECK(begins(nodes.first->answer.data, "*1\r\n:0\r\n"));
+    several_free(&nodes);
+}
+
+static void reconnect(struct machine *machine)
+{
+    sim_client_close(machine->client);
+    machine->client = sim_client_connect(machine->world, machine->node, PORT, NULL);
+    pass(machine, NS_PER_MILLISECOND * 2 * UNIT_MS, /* until_answer= */ false);
+}
+
+TEST(a_new_connection_reads_small_values_in_one_round_trip)
+{
+    static const char *const reads[] = { "GET k\r\n", "GET none\r\n", "MGET k none k\r\n",
+                                         "HGETALL h\r\nHGET h f\r\n", "ZRANGE z 0 -1\r\n" };
+    struct several nodes = cluster_new(TRIPS);
+    (void)waits_of(nodes.leader, slice_from("SET k text\r\nHSET h f v\r\nZADD z 1 a\r\n"), 1);
+    for (size_t i = 0; i < 2 * ARRAY_COUNT(reads); i++) {
+        struct machine *here = i % 2 == 0 ? nodes.leader : nodes.first;
+        reconnect(here);
+        CHECK(begins(ASK(here, "SET", "session", "1"), "+OK"));
+        wait_ms(&nodes, 1500);
+        CHECK_EQ(waits_of(here, slice_from(reads[i / 2]), 600), 1);
+    }
+    several_free(&nodes);
+}
+
+TEST(a_new_connection_reads_a_mebibyte_of_small_values_in_each_round_trip)
+{
+    struct several nodes = cluster_new(TRIPS);
+    CHECK_EQ(number_of(ASK(nodes.leader, "SETRANGE", "k", "3999", "x")), 4000);
+    wait_ms(&nodes, 1500);
+    reconnect(nodes.first);
+    for (uint32_t i = 0; i < 1000; i++) {
+        send_text(nodes.first, "GET k\r\n");
+    }
+    wait_ms(&nodes, UNIT_MS / 2);
+    uint64_t owed = nodes.first->minidb->server->owed, fitting = CONN_OUTPUT_PAUSE_BYTES / 4000;
+    CHECK(owed >= fitting && owed <= fitting + WINDOW_FIRST_DEPTH + 1);
+    several_free(&nodes);
+}
+
+/* The replica cannot tell how long these replies will be. */
+TEST(a_new_connection_reads_slowly_what_it_is_still_writing)
+{
+    struct several nodes = cluster_new(TRIPS);
+    reconnect(nodes.first);
+    send_text(nodes.first, "SETRANGE k 199999 x\r\n");
+    for (uint32_t i = 0; i < 300; i++) {
+        send_text(nodes.first, "GET k\r\n");
+    }
+    wait_ms(&nodes, UNIT_MS / 2);
+    CHECK_EQ(nodes.first->minidb->server->owed, WINDOW_FIRST_DEPTH + 1);
     several_free(&nodes);
 }
 

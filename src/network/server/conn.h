@@ -188,6 +188,8 @@ struct conn {
     uint32_t recent_bytes, recent_count; /* of its latest replies that had a reservation */
     uint32_t probe_depth;                /* with more requests under way, the next one is a probe */
     uint32_t skips_left;                 /* conn_skips_reserve */
+    /* This counts the tickets up to its latest probe. */
+    uint64_t probe_tickets;
 
     /* gaps */
     uint32_t gaps_count; /* with those of the slots */

@@ -11,8 +11,9 @@
  *
  *   slow start   If the caller knows nothing, the mean includes one imagined reply of
  *                WINDOW_GUESS_BYTES, whose weight falls with each real one.
- *   probes       A pipeline that gets deeper than any before it stops until its last request is
- *                answered.  It may then get four times as deep.
+ *   probes       A request that makes a pipeline deeper than any before it is a probe.  Until it is
+ *                answered, only requests go on whose replies have a known bound.  The pipeline may
+ *                then get four times as deep.
  *   the pool     While all connections together have reserved more than server_pool_bytes, each
  *                stops at WINDOW_SMALLEST_BYTES.  A connection may always have one request under
  *                way, so that one does not count for the pool.
@@ -49,11 +50,8 @@ static uint32_t at_most_a_window(uint64_t bytes)
 }
 
 /* Reserves the whole window, which stops the connection until the slot is answered. */
-COLD static uint32_t window_close(struct conn *conn)
+COLD static uint32_t window_close(const struct conn *conn)
 {
-    if (conn->info.owed > conn->probe_depth) {
-        conn->probe_depth *= PROBE_GROWTH;
-    }
     return conn->output_room < UINT32_MAX ? (uint32_t)conn->output_room : UINT32_MAX;
 }
 
@@ -68,7 +66,12 @@ bool conn_skips_reserve(struct conn *conn)
     return false;
 }
 
-void conn_reserve(struct conn *conn, uint64_t bytes, bool is_guess)
+bool conn_is_probing(const struct conn *conn)
+{
+    return conn->info.owed > conn->probe_depth || conn->slots_head < conn->probe_tickets;
+}
+
+static void reserve(struct conn *conn, uint64_t bytes, bool is_guess, bool must_stop)
 {
     struct server *server = conn->server;
     struct slot *slot = &conn->slots[(conn->slots_tail - 1) & (conn->slots_capacity - 1)];
@@ -80,13 +83,27 @@ void conn_reserve(struct conn *conn, uint64_t bytes, bool is_guess)
         slot->pooled_bytes = expected;
         server->pooled_bytes += expected;
     }
-    if (UNLIKELY(conn->info.owed > conn->probe_depth) ||
+    if (UNLIKELY(conn->info.owed > conn->probe_depth)) {
+        conn->probe_depth *= PROBE_GROWTH;
+        conn->probe_tickets = conn->slots_tail;
+    }
+    if (UNLIKELY(must_stop) ||
         (UNLIKELY(conn->reserved_bytes + expected >= WINDOW_SMALLEST_BYTES) &&
          server->pooled_bytes >= server_pool_bytes(server))) {
         expected = window_close(conn);
     }
     slot->reserved_bytes = expected;
     conn->reserved_bytes += expected;
+}
+
+void conn_reserve(struct conn *conn, uint64_t bytes, bool is_guess)
+{
+    reserve(conn, bytes, is_guess, /* must_stop= */ conn_is_probing(conn));
+}
+
+void conn_reserve_bounded(struct conn *conn, uint64_t bytes)
+{
+    reserve(conn, bytes, /* is_guess= */ false, /* must_stop= */ false);
 }
 
 void conn_window_release(struct conn *conn, const struct slot *slot, const struct reply *reply)

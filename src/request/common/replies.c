@@ -3,6 +3,7 @@
  */
 #include "request/common/replies.h"
 
+#include "request/common/seen.h"
 #include "storage/kv/kv_entry.h"
 
 /* It is a read that another node may have to answer. */
@@ -16,11 +17,40 @@ static bool is_read_of_other(const struct dispatch *dispatch, const struct reque
            (command_effect(request->command, request->argc, request->argv) & COMMAND_WRITE) == 0;
 }
 
+/* Whether the call reads only the keys that it names, and this node's replicas of them show all
+ * that its connection has written or seen. */
+static bool reads_known_values(const struct shard *shard, struct conn *conn,
+                               const struct call *call)
+{
+    uint32_t others = COMMAND_WRITE | COMMAND_SCRIPT | COMMAND_TRANSACTION | COMMAND_OTHER_KEYS;
+    if ((call->command->flags & (COMMAND_READ | others)) != COMMAND_READ ||
+        !command_arity_ok(call->command, call->argc) ||
+        conn_awaits(conn, conn_info(conn)->writing)) {
+        return false;
+    }
+    for (struct key_walk walk = { 0 }; call_key_next(call, &walk);) {
+        uint32_t partition = keyspace_partition(&shard->keyspace, call->argv[walk.at]);
+        if (!seen_is_applied(consensus_replica(shard->consensus, partition), conn)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 void replies_reserve(const struct dispatch *dispatch, const struct request *request)
 {
-    struct forecast forecast =
-        forecast_reply(dispatch->shard, request->command, request->argc, request->argv);
-    conn_reserve(request->conn, forecast.bytes, forecast.is_guess);
+    const struct shard *shard = dispatch->shard;
+    struct conn *conn = request->conn;
+    struct call call = { .command = request->command,
+                         .argc = request->argc,
+                         .argv = request->argv };
+    struct forecast forecast = forecast_reply(shard, call.command, call.argc, call.argv);
+    if (UNLIKELY(conn_is_probing(conn)) && !forecast.is_guess &&
+        reads_known_values(shard, conn, &call)) {
+        conn_reserve_bounded(conn, forecast.bytes + forecast_small_values(shard, &call));
+    } else {
+        conn_reserve(conn, forecast.bytes, forecast.is_guess);
+    }
     if (UNLIKELY(forecast.bytes > LOGGED_ANSWER_BYTES_MAX) && is_read_of_other(dispatch, request)) {
         request_note_unlogged(request);
     }
