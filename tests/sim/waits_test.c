@@ -182,6 +182,40 @@ TEST(a_new_connection_reads_slowly_what_it_is_still_writing)
     several_free(&nodes);
 }
 
+TEST(pipelined_subscriptions_share_a_round_trip)
+{
+    static const char *const changes[] = {
+        "SUBSCRIBE a\r\nSUBSCRIBE b c\r\n", "PSUBSCRIBE p*\r\nSSUBSCRIBE s\r\n",
+        "UNSUBSCRIBE a\r\nSUBSCRIBE a\r\nPUNSUBSCRIBE\r\nSUNSUBSCRIBE s\r\n"
+    };
+    struct several nodes = cluster_new(TRIPS);
+    (void)waits_of(nodes.first, slice_from("HELLO 3\r\n"), 1);
+    for (size_t i = 0; i < ARRAY_COUNT(changes); i++) {
+        CHECK_EQ(waits_of(nodes.first, slice_from(changes[i]), 200), 1);
+    }
+    several_free(&nodes);
+}
+
+TEST(pipelined_subscriptions_keep_their_order_and_hold_back_other_requests)
+{
+    struct several nodes = cluster_new(TRIPS);
+    send_text(nodes.first, "SUBSCRIBE a\r\nSUBSCRIBE\r\nSUBSCRIBE b\r\nUNSUBSCRIBE a\r\nPING\r\n");
+    CHECK_EQ(strlen(answers(nodes.first, UNIT_MS - 1)), 0);
+    CHECK(begins(answers(nodes.first, 2),
+                 "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n"
+                 "-ERR wrong number of arguments for 'subscribe' command\r\n"
+                 "*3\r\n$9\r\nsubscribe\r\n$1\r\nb\r\n:2\r\n"
+                 "*3\r\n$11\r\nunsubscribe\r\n$1\r\na\r\n:1\r\n*2\r\n$4\r\npong\r\n"));
+    CHECK_EQ(number_of(ASK(nodes.leader, "PUBLISH", "a", "m")), 0);
+    CHECK_EQ(number_of(ASK(nodes.leader, "PUBLISH", "b", "m")), 1);
+
+    /* The write between them waits for the first, and the second for the write. */
+    (void)waits_of(nodes.leader, slice_from("HELLO 3\r\n"), 1);
+    struct slice mixed = slice_from("SUBSCRIBE c\r\nSET k 1\r\nSUBSCRIBE d\r\n");
+    CHECK_EQ(waits_of(nodes.leader, mixed, 1), 3);
+    several_free(&nodes);
+}
+
 static struct several with_outsider(enum unit unit)
 {
     const char *const options[] = {

@@ -388,6 +388,8 @@ struct conn_settings {
 struct conn_order {
     uint64_t subscribing; /* the tickets up to its last SUBSCRIBE, which others must know of */
     uint64_t of_keys;     /* and up to its last read or write that is no PUBLISH */
+    /* This counts the tickets up to its last command that subscribes or unsubscribes. */
+    uint64_t of_channels;
     /* No request counts as independent while an answer below this ticket is missing. */
     uint64_t fenced;
     /* This counts the tickets up to its last read that cannot be logged; 0: all are answered. */

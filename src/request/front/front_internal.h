@@ -127,6 +127,9 @@ bool pubsub_waits(const struct dispatch *dispatch, const struct request *request
 bool pubsub_subscribes(const struct request *request);
 /* Whether it is such a request, and waits where others get BUSY or RATELIMIT. */
 bool pubsub_is_patient(const struct request *request);
+/* Whether it subscribes or unsubscribes, like all that its connection has under way.  It may then
+ * start at once, and the other nodes confirm them together. */
+bool pubsub_joins_earlier(const struct request *request);
 /* Closes the connection of such a request in place of a temporary error.  Libraries subscribe once
  * for each connection, so after an error they would stay connected and never ask again. */
 void pubsub_turn_away(struct dispatch *dispatch, struct request *request, const char *error);

@@ -234,6 +234,9 @@ static bool waits_for_connection(struct dispatch *dispatch, const struct request
         conn_await_answers(request->conn);
         return true;
     }
+    if (pubsub_joins_earlier(request)) {
+        return false;
+    }
     if (UNLIKELY(info->order.queries > 0) && !MUTANT(MUT_QUERY_OVERTAKEN)
             ? !may_join_queries(dispatch, request)
             : has_under_way(dispatch, request, info,

@@ -11,7 +11,8 @@
  * Some requests are barriers, after which nothing starts before they are answered: a blocking
  * command, a stepped FLUSHDB, an EXEC that changes the connection, a script that may leave its
  * group. Whoever finds that out calls conn_await_answers. In a cluster SUBSCRIBE, MONITOR and
- * CLIENT TRACKING are barriers too, which the gate itself looks at (conn_info.subscribing).
+ * CLIENT TRACKING are barriers too, which the gate itself looks at (conn_info.subscribing). Only
+ * further commands that subscribe or unsubscribe pass a SUBSCRIBE.
  */
 #pragma once
 

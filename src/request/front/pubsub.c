@@ -20,10 +20,15 @@
 static const char cut_off[] =
     "NOQUORUM this node reaches less than half of the cluster (nothing was done)";
 
+static bool changes_channels(const struct command *command)
+{
+    return command->run == subscribe_command || command->run == unsubscribe_command;
+}
+
 static bool changes_subscriptions(const struct command *command)
 {
-    return command->run == subscribe_command || command->run == unsubscribe_command ||
-           command->run == monitor_command || command->run == client_tracking_command;
+    return changes_channels(command) || command->run == monitor_command ||
+           command->run == client_tracking_command;
 }
 
 static enum relay_state state_of(const struct dispatch *dispatch)
@@ -80,6 +85,14 @@ bool pubsub_waits(const struct dispatch *dispatch, const struct request *request
     return (is_early || state == RELAY_CUT_OFF || is_hasty(dispatch, request)) &&
            pubsub_subscribes(request) &&
            (since_ms == 0 || dispatch->shard->timer_ms < since_ms + SUBSCRIBE_HOLD_MS);
+}
+
+/* Such a command starts only after its like.  So if the last one under way is one, all are. */
+bool pubsub_joins_earlier(const struct request *request)
+{
+    const struct conn_info *info = conn_state(request->conn);
+    return request->command != NULL && changes_channels(request->command) &&
+           !transaction_is_open(info) && info->order.of_channels == conn_tickets(request->conn);
 }
 
 void pubsub_turn_away(struct dispatch *dispatch, struct request *request, const char *error)
@@ -168,6 +181,9 @@ static void subscribe(struct dispatch *dispatch, struct request *request)
         return;
     }
     const struct asker *asker = answer_first(request);
+    if (changes_channels(command)) {
+        conn_info(request->conn)->order.of_channels = conn_tickets(request->conn);
+    }
     struct reply said;
     dispatch->captured.size = 0;
     reply_begin_kept(&said, &dispatch->captured);
@@ -229,9 +245,9 @@ static bool confirm_first(struct dispatch *dispatch, struct request *request,
 static bool refuse_restricted(struct dispatch *dispatch, struct request *request)
 {
     const struct command *command = request->command;
-    if (command->run == subscribe_command || command->run == unsubscribe_command ||
-        command->id == COMMAND_ID_ping || command->id == COMMAND_ID_quit ||
-        command->id == COMMAND_ID_reset || command->id == COMMAND_ID_exec) {
+    if (changes_channels(command) || command->id == COMMAND_ID_ping ||
+        command->id == COMMAND_ID_quit || command->id == COMMAND_ID_reset ||
+        command->id == COMMAND_ID_exec) {
         return false;
     }
     request_rejectf(
