@@ -499,6 +499,7 @@ enum {
     /* Loop. */
     PIPELINE_BATCH = 32,                /* requests staged together for prefetching */
     GUEST_BYTES_MAX = 16 << 10,         /* of a plain request over an overlay, and of its reply */
+    TEMPORARY_REQUESTS_MAX = 16,        /* from storing a value that is not logged to its DEL */
     LOGGED_READ_BYTES_MAX = 4 << 10,    /* of a read that is logged; before 0.7 of its answer too */
     LOGGED_ANSWER_BYTES_MAX = 65 << 10, /* of its kept answer: 64 KiB and their framing */
     SHADOW_BYTES_MAX = 64 << 10,        /* of a read whose copy runs over an overlay */

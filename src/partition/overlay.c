@@ -48,6 +48,11 @@ uint32_t overlay_home(const struct shard *shard, const struct command *command, 
     return key == NULL ? 0 : keyspace_partition(&shard->keyspace, *key);
 }
 
+bool overlay_is_deletion(const struct command *command)
+{
+    return command->id == COMMAND_ID_del || command->id == COMMAND_ID_unlink;
+}
+
 bool overlay_error_is_final(const struct shard *shard, struct slice resp)
 {
     ASSERT(resp.size > 0);
@@ -99,10 +104,11 @@ static bool was_done_before(struct shard *shard, struct overlay_request *request
     return shard_answer_again(shard, &entry, &request->asker, request->command);
 }
 
-/* An answer for a node that no record takes is one more effect. */
+/* An answer for a node that no record takes is one more effect.  That of a read is not kept. */
 static void spill_answer(struct shard *shard, const struct overlay_request *request)
 {
     if (LIKELY(request->answer.size <= SESSIONS_LONG_BYTES_MAX) || !is_numbered_by_node(request) ||
+        request->is_logged_read ||
         !feature_is_on(shard->keyspace.cluster_version, FEATURE_LONG_ANSWERS)) {
         return;
     }
@@ -647,9 +653,12 @@ static bool run_all(struct shard *shard, const struct replica *replica,
             return is_clean;
         }
         bytes += request->answer.size;
+        bool is_late = clock_ns > until_ns && !request->holds_temporary;
+        bool is_long = bytes > ANSWERS_BYTES_MAX && !(request->holds_temporary && i + 1 < *count &&
+                                                      overlay_is_deletion(requests[i + 1].command));
         /* A version that is answered must be no later write's as well. */
-        if (!is_clean || bytes > ANSWERS_BYTES_MAX || clock_ns > until_ns ||
-            shard->effects.versions.size > 0 || shard->effects.is_too_large) {
+        if (!is_clean || is_late || is_long || shard->effects.versions.size > 0 ||
+            shard->effects.is_too_large) {
             *count = i + 1;
             return is_clean;
         }

@@ -48,6 +48,8 @@ struct overlay_request {
     bool is_write, is_logged_read, is_shadow, lists_keys; /* as in struct request */
     bool is_guest; /* it could run without an overlay, and is postponed if it cannot be logged */
     bool may_wait_for_disk;
+    /* It leaves a value that one of the next few requests deletes, so the run should go on. */
+    bool holds_temporary;
     bool is_beside_pieces; /* another request's are under way in the group */
 
     struct buffer answer;  /* RESP3 */
@@ -72,6 +74,8 @@ extern const char overlay_outside[];
  * arguments as they were sent, since a prepared EXEC has lost the keys of calls that are wrong. */
 uint32_t overlay_home(const struct shard *shard, const struct command *command, uint32_t argc,
                       const struct slice *argv);
+
+bool overlay_is_deletion(const struct command *command);
 
 /* Whether the home remembers this error of a request that its client has numbered, although the
  * request has written nothing (base/refusal.h). */

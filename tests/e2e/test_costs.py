@@ -5,6 +5,7 @@ Nothing is timed.  Each command is sent so often that one look at all elements e
 many minutes, and the connection would give up.
 """
 import os
+import socket
 import sys
 
 import harness
@@ -90,6 +91,21 @@ class Costs(harness.TestCase):
             for _ in range(times):
                 self.call(line)
             self.assertLess(self.reads_of_files() - before, (files + 0.75) * times, line)
+
+    def logged_bytes(self):
+        return int(self.call("INFO persistence").partition(b"aof_current_size:")[2].split()[0])
+
+    def test_a_temporary_value_that_takes_long_is_not_logged(self):
+        self.fill("ZADD a", lambda n: f"{n} m{n}")
+        for read in ("ZRANGE tmp 0 2", "ZRANGE tmp 0 -1"):
+            before = self.logged_bytes()
+            with socket.create_connection(("127.0.0.1", self.server.port), wire.TIMEOUT_S) as page:
+                page.sendall(f"ZUNIONSTORE tmp 1 a\r\n{read}\r\nDEL tmp\r\nQUIT\r\n".encode())
+                with page.makefile("rb") as file:
+                    replies = file.read()
+            self.assertTrue(replies.startswith(b":%d\r\n*" % COUNT), replies[:80])
+            self.assertTrue(replies.endswith(b":1\r\n+OK\r\n"), replies[-80:])
+            self.assertIn(self.logged_bytes() - before, range(1, 1000), read)
 
 
 harness.main()

@@ -423,6 +423,19 @@ static void serve(struct wait_queues *queues, struct wait_queue *queue)
     }
 }
 
+bool wait_queues_have(struct wait_queues *queues, struct slice key)
+{
+    if (queues->count == 0) {
+        return false;
+    }
+    uint64_t hash = keyspace_hash(&queues->shard->keyspace, key);
+    const struct wait_queue *at = *bucket_of(queues, hash);
+    while (at != NULL && (at->hash != hash || !slice_equal(at->condition.key, key))) {
+        at = at->next_in_bucket;
+    }
+    return at != NULL;
+}
+
 /* ── expecting ───────────────────────────────────────────────────────────────────────────────── */
 
 static bool may_expect(const struct wait_queue *queue, struct slice key, uint64_t hash)

@@ -63,6 +63,9 @@ void wait_queues_step(struct wait_queues *queues);
 /* In the shard's timer_ms; UINT64_MAX: never. */
 uint64_t wait_queues_deadline_ms(const struct wait_queues *queues);
 
+/* Whether a client of any node waits for the key, or is being served from it. */
+bool wait_queues_have(struct wait_queues *queues, struct slice key);
+
 /* The entry that is first in line for an expected element. */
 struct wait_turn {
     const struct block_link *link;

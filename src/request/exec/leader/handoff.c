@@ -175,6 +175,17 @@ enum outcome handoff_try(struct dispatch *dispatch, struct replica *replica,
     return outcome;
 }
 
+bool handoff_has_waiters(struct dispatch *dispatch, const struct request *request)
+{
+    for (struct key_walk walk = { 0 };
+         command_key_next(request->command, request->argc, request->argv, &walk);) {
+        if (wait_queues_have(&dispatch->block->queues, request->argv[walk.at])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void handoff_behind_effects(struct dispatch *dispatch)
 {
     if (UNLIKELY(dispatch->block->queues.count > 0)) {

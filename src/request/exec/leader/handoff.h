@@ -36,5 +36,7 @@ bool handoff_takes(struct dispatch *dispatch, const struct replica *replica,
 /* As leader_try, and the pops follow if it is logged. */
 enum outcome handoff_try(struct dispatch *dispatch, struct replica *replica,
                          struct request *request);
+/* Whether a client waits for one of the request's keys. */
+bool handoff_has_waiters(struct dispatch *dispatch, const struct request *request);
 /* The effects of an overlay have just been logged. */
 void handoff_behind_effects(struct dispatch *dispatch);

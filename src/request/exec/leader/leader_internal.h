@@ -86,6 +86,8 @@ struct queued {
     bool is_preparsing; /* meanwhile it counts as large */
     bool is_locked;     /* when it was last looked at */
     bool is_blocked;    /* at the last review */
+    /* In the next overlay, a temporary value exists between this request and the next. */
+    bool holds_temporary;
     bool is_done;
     bool is_given_up;            /* it is done, but has not run */
     uint8_t cold_runs;           /* that have ended at a cold value */

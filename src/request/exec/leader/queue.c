@@ -14,6 +14,10 @@
  * (request.precedes_overlay).  Logged at once, its result would be unknown until it is applied.
  * So does a read that has no lease: the commit then confirms it, and saves a read index.
  *
+ * A value is temporary if a connection stores it over the overlay, as with ZINTERSTORE, and deletes
+ * it a few requests later.  The deletion and the requests before it are guests too, so only the
+ * deletion is logged.
+ *
  * Requests of different connections may change places, and those of one keep their order. A plain
  * request that cannot be a guest makes the next script of its connection wait for another run.
  *

@@ -46,8 +46,109 @@ static bool may_be_guest(const struct shard *shard, const struct queued *item)
     return !reply.is_guess && reply.bytes <= GUEST_BYTES_MAX;
 }
 
-/* Marks the plain requests that one of their connection, which needs the overlay, is waiting for.
- * Returns how many. */
+/* Returns the key in which the request stores a value that it makes from other keys, or NULL. */
+static const struct slice *stored_key(const struct request *request)
+{
+    const struct slice *last = NULL;
+    if (request->argc < 3) {
+        return NULL;
+    }
+    switch (request->command->id) {
+    case COMMAND_ID_sdiffstore:
+    case COMMAND_ID_sinterstore:
+    case COMMAND_ID_sunionstore:
+    case COMMAND_ID_zdiffstore:
+    case COMMAND_ID_zinterstore:
+    case COMMAND_ID_zunionstore:
+    case COMMAND_ID_zrangestore:
+    case COMMAND_ID_geosearchstore:
+    case COMMAND_ID_pfmerge:
+        return &request->argv[1];
+    case COMMAND_ID_bitop:
+    case COMMAND_ID_copy:
+    case COMMAND_ID_rename:
+    case COMMAND_ID_renamenx:
+        return &request->argv[2];
+    case COMMAND_ID_sort:
+    case COMMAND_ID_georadius:
+    case COMMAND_ID_georadiusbymember:
+        for (struct key_walk walk = { 0 };
+             command_key_next(request->command, request->argc, request->argv, &walk);) {
+            last = &request->argv[walk.at];
+        }
+        return last;
+    default:
+        return NULL;
+    }
+}
+
+static bool deletes(const struct request *deletion, struct slice key)
+{
+    for (uint32_t i = 1; i < deletion->argc; i++) {
+        if (slice_equal(deletion->argv[i], key)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Over an overlay no reply is streamed, so one that has the whole value must not be too long. */
+static bool has_modest_sources(const struct shard *shard, const struct request *store)
+{
+    uint64_t bytes = 0;
+    for (struct key_walk walk = { 0 };
+         command_key_next(store->command, store->argc, store->argv, &walk);) {
+        struct slice key = store->argv[walk.at];
+        bytes += forecast_value_bytes(shard, keyspace_partition(&shard->keyspace, key), key);
+    }
+    return bytes <= REPLY_VALUES_BYTES_MAX / 4;
+}
+
+/* Returns the place of the earliest request from `first` on that stores a value which the one at
+ * `end` deletes, if all between them can share an overlay.  Otherwise it returns `end`.  A client
+ * that waits for a key has to be served before the next request, and so prevents that. */
+static uint32_t temporary_begin(struct dispatch *dispatch, struct queued *const *items,
+                                uint32_t first, uint32_t end)
+{
+    const struct queued *deletion = items[end];
+    if (!overlay_is_deletion(deletion->request->command) || deletion->needs_overlay ||
+        !may_be_guest(dispatch->shard, deletion)) {
+        return end;
+    }
+    uint32_t begin = end;
+    for (uint32_t at = end; at-- > first && items[at + 1]->request->follows_writes;) {
+        const struct queued *item = items[at];
+        const struct slice *key = item->needs_overlay ? stored_key(item->request) : NULL;
+        if (item->source.link != deletion->source.link ||
+            item->source.number != deletion->source.number ||
+            !(item->needs_overlay
+                  ? key != NULL && has_modest_sources(dispatch->shard, item->request)
+                  : may_be_guest(dispatch->shard, item)) ||
+            handoff_has_waiters(dispatch, item->request)) {
+            break;
+        }
+        begin = key != NULL && deletes(deletion->request, *key) ? at : begin;
+    }
+    return begin;
+}
+
+/* Marks the requests after which a temporary value exists.  Overlapping values count as one towards
+ * TEMPORARY_REQUESTS_MAX, because no other client runs meanwhile. */
+static void temporaries_mark(struct dispatch *dispatch, struct queued *const *items, uint32_t count)
+{
+    uint32_t first = 0;
+    for (uint32_t end = count; end-- > 0;) {
+        if (!items[end]->holds_temporary) {
+            first = end >= TEMPORARY_REQUESTS_MAX ? end + 1 - TEMPORARY_REQUESTS_MAX : 0;
+        }
+        for (uint32_t at = temporary_begin(dispatch, items, first, end); at < end; at++) {
+            items[at]->holds_temporary = true;
+        }
+    }
+}
+
+/* Marks the plain requests that one of their connection, which needs the overlay, is waiting for,
+ * and those up to the deletion of a temporary value.  Returns how many. */
 static uint32_t guests_mark(struct dispatch *dispatch, struct request_queue *queue)
 {
     const struct shard *shard = dispatch->shard;
@@ -61,12 +162,15 @@ static uint32_t guests_mark(struct dispatch *dispatch, struct request_queue *que
         ASSERT(count < queue->count);
         items[count++] = item;
     }
+    temporaries_mark(dispatch, items, count);
     struct sources hosts = { 0 };
     while (count-- > 0) {
         struct queued *item = items[count];
+        bool meets_temporary = count > 0 && items[count - 1]->holds_temporary;
         if (item->needs_overlay && item->request->follows_writes) {
             sources_add(&hosts, item->source);
-        } else if (!item->needs_overlay && sources_have(&hosts, item->source)) {
+        } else if (!item->needs_overlay &&
+                   (meets_temporary || sources_have(&hosts, item->source))) {
             item->is_guest = true;
             guests++;
         }
@@ -182,6 +286,7 @@ static bool request_make(struct dispatch *dispatch, struct queued *item,
         .is_logged_read = request->is_logged_read,
         .is_shadow = request->is_shadow,
         .lists_keys = request->lists_keys,
+        .holds_temporary = item->holds_temporary,
         .independent_by = independent_has_script(request) ? request->independent_by : 0,
         .may_wait_for_disk =
             item->cold_runs < COLD_RUNS_MAX && !MUTANT(MUT_SCRIPT_READS_ON_THE_SPOT),
@@ -290,6 +395,18 @@ static uint32_t choose(struct dispatch *dispatch, const struct replica *replica,
     return count;
 }
 
+/* A temporary value whose deletion was not chosen waits for the next overlay, if that can take
+ * more.  Returns how many of the chosen requests run now. */
+static uint32_t without_open_temporary(const struct request_queue *queue,
+                                       struct queued *const *items, uint32_t count)
+{
+    uint32_t closed = count;
+    while (closed > 0 && items[closed - 1]->holds_temporary) {
+        closed--;
+    }
+    return closed > 0 || queue->must_drain ? closed : count;
+}
+
 static void run_overlaid(struct dispatch *dispatch, struct replica *replica,
                          struct request_queue *queue)
 {
@@ -302,9 +419,10 @@ static void run_overlaid(struct dispatch *dispatch, struct replica *replica,
     }
     queue->must_drain = false;
     uint32_t count = choose(dispatch, replica, queue, requests, items, most);
+    count = without_open_temporary(queue, items, count);
     for (struct queued *item = queue->first; wanted > queue->overlaid && item != NULL;
          item = item->next) {
-        item->is_guest = false;
+        item->is_guest = item->holds_temporary = false;
     }
     struct overlay_rest *rest = NULL;
     uint32_t ran = count > 0 ? overlay_run(dispatch->shard, replica, requests, count, &rest) : 0;
