@@ -377,6 +377,7 @@ void host_cluster_facts(const struct node *node, enum facts_wanted wanted, struc
     out->forward_waiting = forward.waiting + forward.under_way;
     out->local_reads = node->dispatch.local_reads.answered;
     out->local_reads_to_leader = node->dispatch.local_reads.to_leader;
+    out->leased_reads = node->dispatch.local_reads.leased;
     struct quorum_stats quorum = quorum_stats(node->cluster.quorum);
     out->quorum_reads = quorum.reads;
     out->quorum_to_leader = quorum.to_leader;

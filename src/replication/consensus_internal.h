@@ -2,6 +2,7 @@
  * consensus_internal.h — what the files of consensus owe each other.
  *
  *   consensus.c   steps, and what they want done
+ *   pace.c        the timing that all members keep to
  *   leadership.c  what a change of leader counts and logs
  *   retention.c   how much of a log stays in memory
  *   regroup.c     replicas give way to those of another layout
@@ -26,6 +27,8 @@ void consensus_need_log(struct consensus *consensus, const struct replica *repli
 
 /* Gives all replicas the timing that the members have in common. */
 void consensus_pace_follow(struct consensus *consensus);
+/* Takes a member's timing from its greeting. */
+void consensus_pace_note(struct consensus *consensus, const struct peer_hello *hello);
 
 /* Freezes or thaws the replica, by its END and the attempts that are over. */
 void consensus_freeze_follow(const struct consensus *consensus, struct replica *replica);

@@ -13,7 +13,8 @@
  *
  * To raft that is a slow network, so no promise rests on it.  Any other message takes along what
  * was kept back: a follower that reads does not wait.  If the needed follower stalls, the other one
- * gets ahead of it and is the needed one; if the leader's disk does, both are.
+ * gets ahead of it and is the needed one; if the leader's disk does, both are.  Entries are never
+ * kept back from the holder of a read lease, since commits wait for it.
  */
 #pragma once
 

@@ -32,7 +32,8 @@ enum {
     IS_REJECTED = 1 << 7,
     IS_TRANSFER = 1 << 8,
     IS_SUSPECT = 1 << 9,
-    FLAGS_KNOWN = (1 << 10) - 1,
+    WANTS_LEASE = 1 << 10,
+    FLAGS_KNOWN = (1 << 11) - 1,
 };
 
 /* Indexes have 48 bits (entry.h); terms stay below 47 (consensus_term_floor). */
@@ -73,6 +74,7 @@ size_t raft_wire_head_write(const struct raft_message *message, char *to)
     unsigned flags = message->is_rejected ? IS_REJECTED : 0;
     flags |= message->is_transfer ? IS_TRANSFER : 0u;
     flags |= message->is_suspect ? IS_SUSPECT : 0u;
+    flags |= message->wants_lease ? WANTS_LEASE : 0u;
     char *at = to + HEAD_BYTES;
     at = field_write(at, message->term, HAS_TERM, &flags);
     at = field_write(at, message->index, HAS_INDEX, &flags);
@@ -186,6 +188,7 @@ static bool read_head(struct slice *left, const struct raft_wire_route *route,
         .is_rejected = (flags & IS_REJECTED) != 0,
         .is_transfer = (flags & IS_TRANSFER) != 0,
         .is_suspect = (flags & IS_SUSPECT) != 0,
+        .wants_lease = (flags & WANTS_LEASE) != 0,
     };
     return true;
 }

@@ -7,7 +7,7 @@
  *
  *   head      u8 kind   u16 flags   u16 group   then a varint for each field that is not 0, in this
  *             order: term, index, log_term, commit, hint, sent_ms, read_seq.  The flags say which
- *             ones, and hold the three booleans.
+ *             ones, and hold the four booleans.
  *   SNAPSHOT  u16 size, the configuration (cluster/raft/confchange.h)
  *   APPEND    u16 entries, then as often: u32 size, the encoded entry (storage/wal/entry.h)
  *

@@ -185,6 +185,15 @@ class Rendering(harness.TestCase):
             self.assertEqual([one["port"] for one in service["spec"]["ports"]
                               if one.get("targetPort") == "client"], ports)
 
+    def test_only_the_service_for_clients_can_keep_them_in_their_zone(self):
+        for value, wanted in (("", None), ("PreferClose", "PreferClose")):
+            done = helm("template", "db", CHART, "--set", "service.trafficDistribution=" + value,
+                        "--show-only", "templates/services.yaml")
+            self.assertEqual([one["spec"].get("trafficDistribution")
+                              for one in yaml.safe_load_all(done.stdout)], [wanted, None])
+        done = helm("template", "db", CHART, "--set", "service.trafficDistribution=Near")
+        self.assertIn("trafficDistribution", done.stderr)
+
     def test_the_command_of_the_backup_is_understood(self):
         done = helm("template", "db", CHART, "--set", "backup.enabled=true,tls.secret=db-tls",
                     "--set-string", "backup.newSource=01234567",

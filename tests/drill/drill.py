@@ -43,7 +43,7 @@ def main():
     options = parse()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     minidb = functools.partial(systems.Minidb, options.nodes, "celery" in options.libraries,
-                               options.key_rules)
+                               options.key_rules, options.strong_reads)
     plans = [(minidb, options.times)] if options.times else []
     if options.valkey and (valkey := find_valkey()):
         plans.append((valkey, options.valkey))
@@ -73,6 +73,7 @@ def parse():
     add("--nodes", type=int, choices=(3, 5), default=3, help="three in one group, or five in eight")
     add("--key-rules", action="store_true",
         help="keep the queues together, and make caches and rate limiters independent")
+    add("--strong-reads", choices=("lease", "readindex", "local"), help="the option of the nodes")
     add("--times", type=int, default=1, help="rounds of minidb (default 1)")
     add("--valkey", type=int, default=1, metavar="TIMES", help="rounds of Valkey (default 1)")
     add("--only", nargs="+", choices=EVENTS, default=[*EVENTS], metavar="EVENT",

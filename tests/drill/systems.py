@@ -43,12 +43,13 @@ class Minidb(System, cluster.Quick):
     name = "minidb"
     serves_at_every_node = True
 
-    def __init__(self, count, has_celery, has_key_rules):
+    def __init__(self, count, has_celery, has_key_rules, strong_reads=None):
         families = "bull:* queue:*,queues,unacked* rq:*"
         self.has_key_rules = has_key_rules
         super().__init__(count, "--chaos", "yes", "--notify-keyspace-events", "K$x",
                          "--close-on-timeout", "yes" if has_celery else "no",
                          *(["--together", families] if has_key_rules else []),
+                         *(["--strong-reads", strong_reads] if strong_reads else []),
                          "--redeliver", "*queue:*", spare=1, groups=1 if count == 3 else 8)
         for node in self.nodes:
             node.name = f"n{node.number}"

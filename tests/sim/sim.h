@@ -99,7 +99,7 @@ struct sim_plan {
     bool rots_newest_log;    /* of that disk: at every other fault, not as one file among all */
     uint32_t clients, json_clients;
     enum aof_sync sync;
-    bool lease_reads, orders_pipelines;
+    bool lease_reads, reads_locally, orders_pipelines;
     uint32_t keys;           /* of each class, at a time */
     uint32_t key_operations; /* then another key takes its place */
     uint32_t depth;

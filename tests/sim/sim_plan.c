@@ -4,6 +4,7 @@
  * Swarm testing (Groce et al. 2012): each seed enables a random subset of the faults at random
  * strengths.  Everything at once, all the time, hides bugs behind each other.
  */
+#include "local_lives.h"
 #include "sim.h"
 
 #include <inttypes.h>
@@ -277,9 +278,9 @@ void sim_plan_print(const struct sim_plan *plan, struct buffer *out)
                   plan->replication, plan->members_max, plan->down_replace_s, (int)plan->bad_disk);
     buffer_printf(out, "groups %u split at %u ordered %d ", plan->groups, plan->split_bytes,
                   plan->orders_pipelines);
-    buffer_printf(out, "sync %s lease %d clients %u json %u keys %u depth %u think %u us ",
-                  syncs[plan->sync], plan->lease_reads, plan->clients, plan->json_clients,
-                  plan->keys, plan->depth, plan->think_mean_us);
+    buffer_printf(out, "sync %s %s clients %u json %u keys %u depth %u think %u us ",
+                  syncs[plan->sync], strong_reads_word(plan->lease_reads, plan->reads_locally),
+                  plan->clients, plan->json_clients, plan->keys, plan->depth, plan->think_mean_us);
     buffer_printf(out, "heartbeat %u election %u ms ", plan->heartbeat_ms,
                   plan->election_timeout_ms);
     buffer_printf(out,

@@ -83,6 +83,8 @@ backup:
 service:
   type: ClusterIP
   port: 6379
+  # PreferClose keeps clients in their zone while it has a ready pod.  It needs Kubernetes 1.31.
+  trafficDistribution: ""
   annotations: {}
 
 # DoNotSchedule: a pod waits rather than share a zone or a host unevenly.

@@ -159,7 +159,8 @@ static void clocks(struct exam *exam, const struct doctor_node *node)
 
 static void leases(struct exam *exam, const struct doctor_node *node)
 {
-    if (option_is(exam, node, "strong-reads", "lease") &&
+    if ((option_is(exam, node, "strong-reads", "lease") ||
+         option_is(exam, node, "strong-reads", "local")) &&
         info(exam, node, "maybe_virtual_machine") != 0) {
         FIND("The node reads by lease on what may be a virtual machine.",
              .advice = AT_RESTART("strong-reads readindex"));
@@ -540,9 +541,9 @@ static const char *advice_to_adopt(struct exam *exam, const char *name, const ch
     static const char fixed[] =
         "strong-reads heartbeat-ms election-timeout-ms enable-debug-command chaos";
     static const char risky[] =
-        "appendfsync=everysec appendfsync=no strong-reads=lease chaos=yes maxmemory=0 "
-        "tls-cluster=no tls-cluster=optional tls-auth-clients=no tls-auth-clients=optional "
-        "enable-debug-command=yes auto-upgrade=yes";
+        "appendfsync=everysec appendfsync=no strong-reads=lease strong-reads=local chaos=yes "
+        "maxmemory=0 tls-cluster=no tls-cluster=optional tls-auth-clients=no "
+        "tls-auth-clients=optional enable-debug-command=yes auto-upgrade=yes";
     if (doctor_is_listed(risky, SAY("%s=%s", name, value)) ||
         (strcmp(name, "maxmemory-policy") == 0 && strcmp(value, "noeviction") != 0)) {
         return "Choose one value for all nodes. The latter gives up a protection.";

@@ -38,6 +38,7 @@
 #include "pubsub/relay.h"
 #include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
+#include "replication/read_leases.h"
 #include "replication/wait_replicas.h"
 #include "request/exec/admin/admin.h"
 #include "request/exec/block/block.h"
@@ -210,6 +211,11 @@ static void step(struct cluster *cluster)
     timing_excuse(consensus);
     consensus->is_held = UNLIKELY(!cluster->has_asked_around) && !cluster_has_asked_around(cluster);
     consensus->has_clock_terms = feature_is_on(cluster->meta.cluster_version, FEATURE_CLOCK_TERMS);
+    if (consensus->options.follower_leases) {
+        read_leases_follow(consensus,
+                           !cluster->is_stopping &&
+                               feature_is_on(cluster->meta.cluster_version, FEATURE_READ_LEASES));
+    }
     consensus_tick(consensus);
     compare_doubted(cluster);
     consensus_flush(consensus);
@@ -312,6 +318,9 @@ void member_stand_in(void *context)
                             io_clock_ns(cluster->consensus->io));
     timing_say_busy(cluster->consensus, cluster->shard->now_sampled_ns,
                     cluster->shard->keyspace.cluster_version);
+    if (cluster->consensus->options.follower_leases) {
+        read_leases_return(cluster->consensus); /* it sends no receipts while the command runs */
+    }
     poison_watch(cluster->dispatch);
     relay_stand_in(cluster->relay);
 }

@@ -574,6 +574,11 @@ char *peers_frame_begin(struct peers *peers, uint64_t id, uint8_t kind, size_t b
     return link != NULL ? link_frame_begin(link, kind, body_max) : NULL;
 }
 
+bool peers_is_framing(const struct peers *peers)
+{
+    return peers->framing != NULL;
+}
+
 void peers_frame_flags(struct peers *peers, uint64_t id, uint8_t flags)
 {
     ASSERT(peers->framing != NULL);

@@ -237,6 +237,8 @@ uint64_t peers_queued_bytes(const struct peers *peers, uint64_t link);
  * The place is valid until peers_frame_end, and no other peers_ function may come between; a frame
  * that is begun and never ended is not sent. */
 MUST_USE char *peers_frame_begin(struct peers *peers, uint64_t link, uint8_t kind, size_t body_max);
+/* Whether a frame is begun.  The keepalive thread may find one, and must then begin none. */
+bool peers_is_framing(const struct peers *peers);
 /* Sets the flags of the frame that was begun (0 unless set). */
 void peers_frame_flags(struct peers *peers, uint64_t link, uint8_t flags);
 /* Queues the frame that was begun, with the first body_size bytes (<= body_max). */

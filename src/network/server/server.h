@@ -314,7 +314,8 @@ struct conn_seen {
                            anything else runs */
     uint64_t pass;      /* quorum_settle.c: a read waits, and so does what follows it */
     uint64_t index;     /* of the log of `partition`: the newest it was told of */
-    uint32_t partition; /* the last of them that it was told of */
+    uint16_t partition; /* the last of them that it was told of */
+    bool awaits_index;  /* no lease has confirmed the newest of the `local` reads */
     uint32_t local;     /* reads that wait for a read index (local_reads.h) */
 };
 

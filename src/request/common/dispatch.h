@@ -72,7 +72,7 @@ struct local_reads {
     struct local_read *items; /* owned, in the order in which they came */
     uint32_t count, capacity;
     struct late_spares spares;
-    uint64_t answered, to_leader; /* statistics */
+    uint64_t answered, to_leader, leased; /* statistics */
 };
 
 /* See exec/forward/poison.h. */

@@ -36,7 +36,7 @@ void seen_note(const struct consensus *consensus, const struct asker *asker, uin
         if (other->applied < seen->index) {
             raise_to(&other->any_floor, seen->index);
         }
-        seen->partition = replica->first;
+        seen->partition = (uint16_t)replica->first;
         seen->index = 0;
     }
     raise_to(&seen->index, index);

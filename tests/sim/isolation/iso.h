@@ -96,7 +96,7 @@ struct iso_plan {
     uint32_t nodes, groups;
     enum iso_limits limits;
     const char *policy;
-    bool is_ordered, has_leases;
+    bool is_ordered, has_leases, reads_locally;
     uint32_t steps;    /* the set that bystanders draw from */
     bool is_at_leader; /* without a fault: the culprits' node leads the near tag */
     enum iso_reading reading;

@@ -6,6 +6,7 @@
 #include "io/io_chaos.h"
 #include "io/log.h"
 #include "isolation/iso.h"
+#include "local_lives.h"
 #include "node/node.h"
 
 #include <stdarg.h>
@@ -175,7 +176,7 @@ static void configure(const struct iso_plan *plan, struct iso_node *node, uint32
     option(node, "aof-segment-size", "1mb");
     option(node, "request-timeout", "%d", ISO_REQUEST_TIMEOUT_MS);
     option(node, "ordered-pipelines", "%s", plan->is_ordered ? "yes" : "no");
-    option(node, "strong-reads", "%s", plan->has_leases ? "lease" : "readindex");
+    option(node, "strong-reads", "%s", strong_reads_word(plan->has_leases, plan->reads_locally));
     option(node, "chaos", "%s", plan->trouble->fault == ISO_SLOW_DISK ? "yes" : "no");
     if (number > 0) {
         option(node, "seed", "10.0.0.1:8001");

@@ -6,6 +6,7 @@
  */
 #include "base/compiler.h"
 #include "isolation/iso.h"
+#include "local_lives.h"
 
 #define READS_LARGE "EVAL return(redis.call('GET',KEYS[1])) 1 @1large"
 #define COUNTS "EVAL return(redis.call('INCR',KEYS[1])) 1 @1count"
@@ -95,6 +96,7 @@ void iso_plan_draw(struct iso *iso)
     plan->policy = policies[iso_draw(iso, ARRAY_COUNT(policies))];
     plan->is_ordered = iso_draw(iso, 3) == 0;
     plan->has_leases = iso_draw(iso, 2) == 0;
+    plan->reads_locally = life_reads_locally(iso->seed);
     plan->is_at_leader = iso_draw(iso, 2) == 0 || plan->nodes == 1;
     /* Scripts and a common key can spread a delay, so lives without them are judged too. */
     plan->steps = (1u << ISO_STEPS) - 1;
@@ -201,7 +203,10 @@ void iso_plan_print(const struct iso *iso)
            plan->nodes, plan->groups, plan->is_ordered ? ", ordered" : "", limits[plan->limits],
            plan->policy);
     printf("%s%s%s%s", iso->tiering.is_on ? ", values on disk" : "",
-           plan->has_leases ? ", leases" : "", (plan->steps & ISO_SCRIPTS) != 0 ? ", scripts" : "",
+           plan->reads_locally ? ", local reads"
+           : plan->has_leases  ? ", leases"
+                               : "",
+           (plan->steps & ISO_SCRIPTS) != 0 ? ", scripts" : "",
            iso_has(plan->steps, ISO_SHARED_KEY) ? ", a shared key" : "");
     if (plan->connections > 0) {
         printf("; %u at node%u (%s), %s", plan->connections, iso->culprit_node + 1, role,

@@ -1,6 +1,7 @@
 /*
  * plan.c — what a seed decides for a whole life.
  */
+#include "local_lives.h"
 #include "services/table.h"
 #include "workload/workload.h"
 
@@ -109,8 +110,9 @@ void plan_print(const struct plan *plan)
     printf("  plan: %u nodes, %u groups, ordered-pipelines %s, %s, %s, padding %u, latency %u us,"
            " independent %x, thresholds",
            plan->nodes, plan->groups, plan->orders_pipelines ? "yes" : "no",
-           plan->has_leases ? "lease" : "readindex", plan->has_events ? "events" : "no events",
-           plan->padding_bytes, plan->latency_us, plan->independent);
+           strong_reads_word(plan->has_leases, plan->reads_locally),
+           plan->has_events ? "events" : "no events", plan->padding_bytes, plan->latency_us,
+           plan->independent);
     uint32_t numbers[sizeof(plan->thresholds) / sizeof(uint32_t)];
     memcpy(numbers, &plan->thresholds, sizeof(numbers));
     for (uint32_t i = 0; i < ARRAY_COUNT(numbers); i++) {

@@ -44,7 +44,7 @@ static const uint64_t NS_PER_MILLISECOND = 1000000;
 
 struct plan {
     uint32_t nodes, groups;
-    bool orders_pipelines, has_leases, has_events;
+    bool orders_pipelines, has_leases, reads_locally, has_events;
     /* In a drill, no client of another node may notice that one node fails (I58). */
     bool is_drill;
     /* Some of its rounds have limits of memory and disk. */

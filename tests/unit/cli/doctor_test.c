@@ -45,6 +45,7 @@ static const struct {
     { "2Iserver_time_usec=3e6;", "clocks", "of 1 is 2.0 s ahead of that of 2" },
     { "2Iserver_time_usec=6.4e6;", NULL, "" },
     { "*Ostrong-reads=lease;1Imaybe_virtual_machine=0;", "leases on 2, 3", "" },
+    { "*Ostrong-reads=local;1Imaybe_virtual_machine=0;", "leases on 2, 3", "" },
     { "2Oappendfsync=everysec;", "durability on 2", "always ON 2\n  send: CONFIG REWRITE ON 2" },
     { "*Oappendfsync=no;1Iconfig_file=;", "durability on 1, 2, 3", "always ON ALL\n  note: Also" },
     { "1Oappendonly=no;1Idisk_free_bytes=?;", "durability on 1", "nothing on disk" },

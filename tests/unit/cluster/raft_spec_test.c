@@ -77,6 +77,9 @@ static const char *kind_name(enum raft_message_kind kind)
         [RAFT_MESSAGE_TIMEOUT_NOW] = "TIMEOUT_NOW",
         [RAFT_MESSAGE_READ] = "READ",
         [RAFT_MESSAGE_READ_RESPONSE] = "READ_RESPONSE",
+        [RAFT_MESSAGE_RECEIPT] = "RECEIPT",
+        [RAFT_MESSAGE_RECALL] = "RECALL",
+        [RAFT_MESSAGE_RETURN] = "RETURN",
     };
     return names[kind];
 }
@@ -132,6 +135,9 @@ static void say_message(struct script *script, const struct raft_message *m)
     case RAFT_MESSAGE_HEARTBEAT_RESPONSE:
     case RAFT_MESSAGE_TIMEOUT_NOW:
     case RAFT_MESSAGE_READ:
+    case RAFT_MESSAGE_RECEIPT:
+    case RAFT_MESSAGE_RECALL:
+    case RAFT_MESSAGE_RETURN:
     case RAFT_MESSAGE_KINDS:
         break;
     }

@@ -11,6 +11,7 @@
  *        before the term has committed an entry
  *   I10  what commits is on the platters of a majority of each half, at that moment
  *   RD   a read is served at no index below what was completed when it began
+ *   RL   the holder of a read lease has every entry that is committed anywhere
  */
 #pragma once
 
@@ -224,6 +225,25 @@ static inline void world_check_step(struct world *world, struct world_node *node
         raft_last_index(node->raft) != node->last) {
         world_fail(world, "the log of node %u ends at %u, its bytes at %u", (unsigned)node->id,
                    (unsigned)raft_last_index(node->raft), (unsigned)node->last);
+    }
+}
+
+static inline bool world_holds_lease(const struct world *world, const struct world_node *node)
+{
+    return node->is_up && world_clock_ms(world, node) < raft_read_lease(node->raft).until_ms;
+}
+
+/* RL, for all nodes: one node's step may commit what another lacks. */
+static inline void world_check_holders(struct world *world)
+{
+    uint64_t index = world->canon_count;
+    for (uint64_t id = 1; world->options.follower_leases && id <= world->nodes_count; id++) {
+        const struct world_node *node = &world->nodes[id];
+        if (world_holds_lease(world, node) && raft_commit_index(node->raft) < index &&
+            !raft_has_entry(node->raft, index, world->canon[index].term)) {
+            world_fail(world, "RL: node %u holds a lease, and lacks the committed entry %u",
+                       (unsigned)id, (unsigned)index);
+        }
     }
 }
 

@@ -309,7 +309,7 @@ TEST(bad_flags)
     bad_flag("--replication-factor", "8",
              "--replication-factor: argument must be between 1 and 7 inclusive");
     bad_flag("--strong-reads", "x",
-             "--strong-reads: argument(s) must be one of the following: lease, readindex");
+             "--strong-reads: argument(s) must be one of the following: lease, readindex, local");
     bad_flag("--metrics-port", "65536",
              "--metrics-port: argument must be between 0 and 65535 inclusive");
     bad_flag("--daemonize", NULL,

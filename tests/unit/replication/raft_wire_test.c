@@ -101,6 +101,7 @@ static void random_message(struct prng *prng, struct sent *sent)
         .read_seq = number(prng),
         .is_rejected = prng_chance(prng, 1, 2),
         .is_transfer = prng_chance(prng, 1, 2),
+        .wants_lease = prng_chance(prng, 1, 2),
         .is_suspect = prng_chance(prng, 1, 2),
     };
     if (sent->message.kind == RAFT_MESSAGE_SNAPSHOT) {
@@ -171,6 +172,7 @@ static void check_read(const struct sent *sent, const struct raft_wire_message *
     CHECK(memcmp(&message, &read->message, offsetof(struct raft_message, is_rejected)) == 0);
     CHECK_EQ(message.is_rejected, read->message.is_rejected);
     CHECK_EQ(message.is_transfer, read->message.is_transfer);
+    CHECK_EQ(message.wants_lease, read->message.wants_lease);
     CHECK_EQ(message.is_suspect, read->message.is_suspect);
     CHECK_EQ(message.entries_count, read->message.entries_count);
     CHECK(message.entries == read->message.entries);
@@ -369,7 +371,7 @@ TEST(heads_have_one_form)
     CHECK(!head_takes(fixture, 0, TERM, "\5", 1));
     CHECK(!head_takes(fixture, RAFT_MESSAGE_KINDS, TERM, "\5", 1));
     CHECK(!head_takes(fixture, 255, TERM, "\5", 1));
-    CHECK(!head_takes(fixture, VOTE, TERM | 1 << 10, "\5", 1));
+    CHECK(!head_takes(fixture, VOTE, TERM | 1 << 11, "\5", 1));
     CHECK(!head_takes(fixture, VOTE, TERM | 1 << 15, "\5", 1));
     CHECK(!head_takes(fixture, VOTE, TERM, "\0", 1));     /* 0 is not written */
     CHECK(!head_takes(fixture, VOTE, TERM, "\205\0", 2)); /* a superfluous byte */

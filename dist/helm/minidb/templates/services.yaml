@@ -7,6 +7,9 @@ metadata:
   annotations: {{ toJson .Values.service.annotations }}
 spec:
   type: {{ .Values.service.type }}
+  {{- with .Values.service.trafficDistribution }}
+  trafficDistribution: {{ . }}
+  {{- end }}
   selector: {{- include "minidb.selector" . | nindent 4 }}
   ports:
     - {name: client, port: {{ .Values.service.port }}, targetPort: client}

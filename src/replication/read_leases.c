@@ -1,0 +1,94 @@
+/*
+ * read_leases.c — see read_leases.h.
+ */
+#include "replication/read_leases.h"
+
+#include "base/mutant.h"
+#include "io/log.h"
+#include "replication/consensus.h"
+
+void read_leases_follow(struct consensus *consensus, bool is_willing)
+{
+    bool allowed = consensus->allows_leases;
+    consensus->allows_leases =
+        is_willing && !consensus->keeps_reads && !consensus->takes_no_entries;
+    if (allowed && !consensus->allows_leases) {
+        read_leases_return(consensus);
+    }
+}
+
+/* The outboxes belong to the loop, so each message gets a frame of its own. */
+void read_leases_return(struct consensus *consensus)
+{
+    struct peers *peers = consensus->peers;
+    if (peers_is_framing(peers)) {
+        return;
+    }
+    bool has_sent = false;
+    for (uint32_t i = 0; i < consensus->count; i++) {
+        struct raft_message message;
+        if (!raft_lease_return(consensus->replicas[i]->raft, &message)) {
+            continue;
+        }
+        uint64_t link = peers_link(peers, message.to, PEER_RAFT);
+        char *to = link == 0
+                       ? NULL
+                       : peers_frame_begin(peers, link, PEER_FRAME_RAFT, RAFT_WIRE_HEAD_BYTES_MAX);
+        if (to != NULL) {
+            peers_frame_end(peers, link, raft_wire_head_write(&message, to));
+            has_sent = true;
+        }
+    }
+    if (has_sent) {
+        peers_flush(peers);
+    }
+}
+
+void read_leases_note_step(struct consensus *consensus, struct replica *replica)
+{
+    const struct raft_output *output = consensus->output;
+    if (output->is_lease_taken) {
+        replica->granted.leader_ms = consensus->message->message.sent_ms;
+        replica->granted.own_ms = consensus->wall_ms;
+    }
+    if (UNLIKELY(output->barred_node != 0)) {
+        log_event(
+            consensus->log, LOG_INFO, "read_lease_barred", LOG_SELDOM, LOG_GROUP(replica->group),
+            LOG_STR("node", members_id(consensus->members, output->barred_node)),
+            LOG_STR("meaning", "it has delayed a write, and asks for a read index for a while"));
+    }
+}
+
+/* A wall clock that has run backwards, or faster than any can, was set.  Then it says nothing about
+ * the leader's until the next grant.  An answer without a time means that the leader wants the
+ * reads (consensus.keeps_reads). */
+bool read_lease_holds(const struct consensus *consensus, const struct replica *replica,
+                      struct leader_time *out_time)
+{
+    struct raft_read_lease lease = raft_read_lease(replica->raft);
+    if (consensus->now_ms >= lease.until_ms || replica->granted.leader_ms == 0 ||
+        replica->read_ms == 0) {
+        return false;
+    }
+    uint64_t most_ms = raft_outlast_ms(replica->raft, consensus->now_ms - lease.asked_ms);
+    uint64_t passed_ms = consensus->wall_ms - replica->granted.own_ms;
+    if (consensus->wall_ms < replica->granted.own_ms || passed_ms > most_ms) {
+        return false;
+    }
+    uint64_t granted_ms =
+        MUTANT(MUT_HOLDER_OWN_CLOCK) ? replica->granted.own_ms : replica->granted.leader_ms;
+    *out_time = MUTANT(MUT_LEADER_TIME_STANDS)
+                    ? (struct leader_time){ granted_ms, granted_ms }
+                    : (struct leader_time){ granted_ms + passed_ms, granted_ms + most_ms };
+    return true;
+}
+
+/* A read id that nobody waits for makes raft ask.  A replica that is not read holds nothing. */
+void read_lease_use(const struct consensus *consensus, struct replica *replica)
+{
+    struct raft_read_lease lease = raft_read_lease(replica->raft);
+    bool is_asking = replica->next_read_id > replica->confirmed_read_id;
+    if (!is_asking && 2 * consensus->now_ms >= lease.asked_ms + lease.until_ms) {
+        replica->lease_read_id = ++replica->next_read_id;
+    }
+}
