@@ -396,6 +396,12 @@ enum {
     LOCAL_READS_MAX = 1 << 15,
     LOCAL_READ_BYTES_MAX = 4 << 10, /* one request */
 
+    /* A follower of a cache reports the keys that it has read (partition/memory/use_reports.h). */
+    KEY_USES_MAX = 8192,
+    USE_REPORT_MS = 20,
+    /* A link that has so many bytes queued gets no report. */
+    USE_REPORT_QUEUE_BYTES_MAX = 1 << 20,
+
     /* Reads at QUORUM and ALL (request/exec/read/quorum.h); what is more goes to the leader. */
     QUORUM_INQUIRIES_MAX = 1 << 16,   /* under way */
     QUORUM_BYTES_MAX = 64 << 20,      /* of their requests */

@@ -36,6 +36,7 @@
 #include "meta/members.h"
 #include "meta/roster.h"
 #include "meta/targets.h"
+#include "partition/memory/use_reports.h"
 #include "storage/data_dir.h"
 
 struct admission;
@@ -112,6 +113,7 @@ struct cluster {
     uint64_t stay_until_ms;
     struct leadership *leadership;
     struct distances *distances;
+    struct use_reports use_reports;
     struct hellos *hellos;
     struct gossip *gossip;
     struct reports *reports;

@@ -13,6 +13,7 @@
 #include "db/notify/notify.h"
 #include "db/overlay/remote.h"
 #include "db/room.h"
+#include "storage/kv/key_uses.h"
 #include "storage/kv/kv_entry.h"
 #include "storage/kv/kv_seal.h"
 #include "storage/snapshot/cold_reads.h"
@@ -72,6 +73,21 @@ static void note_stored_use(const struct command_ctx *ctx, struct slice key, str
     }
 }
 
+static void count_use(const struct command_ctx *ctx, struct slice key, struct db_place place,
+                      const struct kv_entry *entry)
+{
+    if (ctx->effects == NULL) {
+        kv_note_use(entry, ctx->keyspace->is_lfu);
+    } else {
+        note_stored_use(ctx, key, place);
+    }
+    /* A command from the log runs on the leader too, and needs no report. */
+    bool is_from_log = ctx->version != 0 && ctx->effects == NULL;
+    if (ctx->keyspace->uses != NULL && !is_from_log) {
+        key_uses_add(ctx->keyspace->uses, place.partition, place.hash);
+    }
+}
+
 static ALWAYS_INLINE const struct kv_entry *used(const struct command_ctx *ctx, struct slice key,
                                                  const struct db_place *place,
                                                  const struct kv_entry *entry)
@@ -80,10 +96,8 @@ static ALWAYS_INLINE const struct kv_entry *used(const struct command_ctx *ctx, 
         return NULL;
     }
     kv_entry_use(entry, ctx->now_ms / 1000);
-    if (UNLIKELY(ctx->keyspace->counts_uses) && ctx->effects == NULL) {
-        kv_note_use(entry, ctx->keyspace->is_lfu);
-    } else if (UNLIKELY(ctx->keyspace->counts_uses)) {
-        note_stored_use(ctx, key, *place);
+    if (UNLIKELY(ctx->keyspace->counts_uses)) {
+        count_use(ctx, key, *place, entry);
     }
     return entry;
 }

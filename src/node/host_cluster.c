@@ -381,6 +381,8 @@ void host_cluster_facts(const struct node *node, enum facts_wanted wanted, struc
     struct quorum_stats quorum = quorum_stats(node->cluster.quorum);
     out->quorum_reads = quorum.reads;
     out->quorum_to_leader = quorum.to_leader;
+    out->uses_reported = node->cluster.use_reports.sent;
+    out->uses_dropped = node->cluster.use_reports.dropped;
     out->quorum_failed = quorum.failed;
     out->quorum_contradictions = quorum.contradictions;
     struct transfer_stats transfers = snapshot_transfers_stats(node->cluster.transfers);

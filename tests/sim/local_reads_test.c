@@ -167,18 +167,6 @@ TEST(keys_expire_by_the_leaders_clock)
     }
 }
 
-TEST(a_leader_that_evicts_by_use_sees_all_reads)
-{
-    struct several nodes = warmed(6, 3);
-    CHECK(begins(ASK(nodes.leader, "CONFIG", "SET", "maxmemory-policy", "allkeys-lru"), "+OK"));
-    for (uint32_t i = 0; i < 3; i++) {
-        CHECK(begins(ASK(nodes.first, "GET", "k"), "$3\r\nold"));
-    }
-    CHECK_EQ(reads_on(nodes.first)->answered, 1);
-    CHECK_EQ(reads_on(nodes.first)->to_leader, 1); /* the others did not wait for an index */
-    several_free(&nodes);
-}
-
 TEST(bad_memory_of_a_follower_fails_no_read)
 {
     struct several nodes = warmed(7, 3);

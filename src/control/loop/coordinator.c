@@ -121,6 +121,7 @@ bool coordinator_on_peer_event(struct cluster *cluster, const struct peer_event 
              switchover_on_frame(cluster, event) ||
              distances_on_frame(cluster->distances, cluster, event) ||
              budget_on_frame(&cluster->dispatch->evict->budget, event) ||
+             use_reports_on_frame(cluster->shard, event) ||
              verify_on_frame(cluster->verify, event)));
 }
 

@@ -289,6 +289,7 @@ static void send_all(struct cluster *cluster)
     relay_flush(cluster->relay); /* word of a commit goes before its answer */
     local_reads_flush(cluster->dispatch);
     quorum_flush(cluster->quorum, cluster_has_asked_around(cluster));
+    use_reports_flush(&cluster->use_reports, cluster->shard);
     remote_flush(cluster->forward, cluster->consensus->now_ms);
     census_step(cluster);
     asks_step(cluster->asks, cluster->consensus->now_ms);

@@ -144,9 +144,10 @@ struct host_facts {
     uint64_t psync_replicas, psync_lag_ms;
     bool metrics_name_keys;
     uint64_t forward_sent, forward_answered, forward_repeated, forward_expired, forward_waiting;
+    uint64_t local_reads, local_reads_to_leader, leased_reads;
+    uint64_t uses_reported, uses_dropped;
     /* Reads at QUORUM and ALL, by partition: asked, handed on to the leader, failed, and those for
      * which replicas contradicted each other. */
-    uint64_t local_reads, local_reads_to_leader, leased_reads;
     uint64_t quorum_reads, quorum_to_leader, quorum_failed, quorum_contradictions;
     uint64_t snapshot_transfers_fetched, snapshot_transfers_sent, snapshot_transfers_failed,
         snapshot_transfers_running;

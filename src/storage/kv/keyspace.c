@@ -7,6 +7,7 @@
 #include "base/database.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "storage/kv/key_uses.h"
 #include "storage/kv/removals.h"
 
 void keyspace_init(struct keyspace *keyspace, uint32_t count, uint64_t hash_seed)
@@ -44,6 +45,7 @@ void keyspace_deinit(struct keyspace *keyspace)
     mem_free(keyspace->replaced_at);
     keyspace->replaced_at = NULL;
     removals_free(keyspace);
+    keyspace_collect_uses(keyspace, /* is_wanted= */ false);
 }
 
 void keyspace_set_families(struct keyspace *keyspace, const struct families *families)
@@ -74,6 +76,14 @@ void keyspace_count_uses(struct keyspace *keyspace, bool is_lru, bool is_lfu)
     keyspace->is_lfu = is_lfu;
     for (uint32_t i = 0; i < keyspace->count; i++) {
         kv_set_lru(keyspace->partitions[i], is_lru);
+    }
+}
+
+void keyspace_collect_uses(struct keyspace *keyspace, bool is_wanted)
+{
+    if (is_wanted != (keyspace->uses != NULL)) {
+        mem_free(keyspace->uses);
+        keyspace->uses = is_wanted ? mem_zalloc(sizeof(*keyspace->uses)) : NULL;
     }
 }
 

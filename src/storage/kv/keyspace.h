@@ -46,6 +46,8 @@ struct keyspace {
     uint32_t event_classes;     /* enum event_class: that are published; 0: none */
     struct keyspace_encodings encodings;
     struct readouts readouts;
+    /* Reads note their keys in this owned batch, unless it is NULL. */
+    struct key_uses *uses;
     bool may_have_prepared;    /* false: no partition has a record of db/prepared.h */
     uint64_t replacements;     /* keyspace_report_replaced */
     uint64_t catalog_revision; /* the highest that this node knows (services/catalog/catalog.h) */
@@ -140,6 +142,8 @@ static inline void keyspace_apply_end(struct keyspace *keyspace)
 
 /* Sets counts_uses and is_lfu, also for partitions that are replaced later. */
 void keyspace_count_uses(struct keyspace *keyspace, bool is_lru, bool is_lfu);
+/* Makes `uses`, or frees it. */
+void keyspace_collect_uses(struct keyspace *keyspace, bool is_wanted);
 
 /* The index of the last entry that the partition has applied whole. */
 uint64_t keyspace_applied(const struct keyspace *keyspace, uint32_t partition);

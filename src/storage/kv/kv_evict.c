@@ -16,6 +16,7 @@
 #include "base/database.h"
 #include "storage/kv/kv_internal.h"
 #include "storage/kv/kv_stub.h"
+#include "storage/kv/kv_walk.h"
 
 enum {
     USES_MAX = 3,
@@ -32,6 +33,22 @@ static const uint64_t VERSION_MASK = (UINT64_C(1) << RECENCY_SHIFT) - 1;
 void kv_note_use(const struct kv_entry *entry, bool is_lfu)
 {
     kv_set_uses(entry, is_lfu ? kv_entry_uses(entry) + 1 : 0);
+}
+
+void kv_note_reported_uses(struct kv *kv, uint64_t hash, uint32_t count, bool is_lfu,
+                           uint64_t now_ms)
+{
+    struct kv_walk walk;
+    kv_walk_begin(&walk, &kv->table, hash);
+    for (uint32_t i = 0, found = kv_walk_range(&walk, hash, hash); i < found; i++) {
+        const struct kv_entry *entry = walk.items[i].entry;
+        /* Damage is left to whoever reads the key. */
+        if (kv_entry_flaw(entry) == 0) {
+            kv_entry_stamp(entry, now_ms / 1000);
+            kv_set_uses(entry, is_lfu ? kv_entry_uses(entry) + count : 0);
+        }
+    }
+    kv_walk_end(&walk);
 }
 
 void kv_set_lru(struct kv *kv, bool is_lru)

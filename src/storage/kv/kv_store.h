@@ -208,6 +208,9 @@ uint64_t kv_evict_rank(const struct kv *kv, const struct kv_evict *how,
                        const struct kv_entry *entry);
 /* The entry was used; a hint, no contents: replicas differ in it. */
 void kv_note_use(const struct kv_entry *entry, bool is_lfu);
+/* Another replica has used the key with this hash so many times just now. */
+void kv_note_reported_uses(struct kv *kv, uint64_t hash, uint32_t count, bool is_lfu,
+                           uint64_t now_ms);
 /* Under LRU every write is a use, also one that has not looked for its key. */
 void kv_set_lru(struct kv *kv, bool is_lru);
 /* What is written from now on was used at this time.  What was written before the first call, at
