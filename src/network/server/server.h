@@ -409,6 +409,8 @@ struct conn_order {
     bool has_stopped_run; /* at its next request (request/front/run.c) */
     /* Its latest transaction has begun with a WATCH. */
     bool has_watched;
+    /* This pass of remote_unpark has left one of its requests parked. */
+    bool has_stayed_parked;
 };
 
 /* Its requests across groups (request/exec/txn/span.h). */
@@ -421,8 +423,6 @@ struct conn_spanning {
     uint32_t sampled_group;
     /* In this pass of remote_unpark, its parked requests have gone on up to this ticket. */
     uint64_t unparked_ticket;
-    /* That pass has left one of them parked. */
-    bool has_stayed_parked;
 };
 
 /* Its requests for independent keys (request/common/independent.h). */
@@ -439,11 +439,14 @@ struct conn_info {
     /* The server's. */
     uint64_t id;
     enum protocol protocol; /* HELLO changes it: takes effect with the reply to HELLO itself */
-    enum conn_reply_mode reply_mode; /* CLIENT REPLY; SKIP_NEXT becomes SKIP at the next request */
-    uint32_t reply_tag;              /* of the request that is answered or deferred next; 0: none */
-    uint32_t owed;                   /* answers that are deferred, and not given yet */
-    uint64_t writing;                /* the tickets up to its last write */
-    uint64_t pushes_behind;          /* conn_push */
+    /* CLIENT REPLY sets this enum conn_reply_mode.  SKIP_NEXT becomes SKIP at the next request. */
+    uint8_t reply_mode;
+    /* The push MOVING names an endpoint. */
+    bool wants_endpoint;
+    uint32_t reply_tag;     /* of the request that is answered or deferred next; 0: none */
+    uint32_t owed;          /* answers that are deferred, and not given yet */
+    uint64_t writing;       /* the tickets up to its last write */
+    uint64_t pushes_behind; /* conn_push */
     uint64_t created_ms, active_ms;
     uint64_t commands, bytes_in, bytes_out;
     /* Its commands have run for so long, on whichever node.  The layers above add to this. */
@@ -469,7 +472,6 @@ struct conn_info {
     /* Kept for the layers above. */
     bool is_blocked, has_slept; /* now; in its last blocking command (request/exec/block/block.h) */
     uint8_t moving;             /* enum conn_moving */
-    bool wants_endpoint;        /* in the push MOVING */
     struct conn_login login;
     struct conn_order order;
     struct transaction *transaction; /* owned; NULL: nothing queued, nothing watched */

@@ -224,7 +224,7 @@ static void note_asked(struct forward *forward)
         struct conn *conn = asker_conn(&kept->request.asker);
         if (conn != NULL) {
             conn_info(conn)->order.parking = CONN_PARKS_NOTHING;
-            conn_info(conn)->spanning.has_stayed_parked = false;
+            conn_info(conn)->order.has_stayed_parked = false;
         }
         if (conn != NULL && kept->request.scope != GROUP_META && kept->group != &forward->parked) {
             seen_ask(conn, group_first(kept->group->number));
@@ -268,7 +268,7 @@ static bool is_next_to_unpark(const struct conn *conn, const struct kept *kept)
     const struct conn_spanning *spanning = &conn_state(conn)->spanning;
     uint64_t ticket = asker_ticket(&kept->request.asker);
     return !independent_is_under_way(conn) || MUTANT(MUT_UNPARKS_OUT_OF_TURN) ||
-           (!spanning->has_stayed_parked && ticket >= spanning->unparked_ticket &&
+           (!conn_state(conn)->order.has_stayed_parked && ticket >= spanning->unparked_ticket &&
             !conn_awaits_between(conn, spanning->unparked_ticket + 1, ticket));
 }
 
@@ -305,7 +305,7 @@ void remote_unpark(struct forward *forward)
             conn_info(conn)->order.parking =
                 may_stray(forward, kept, conn) ? CONN_PARKS : CONN_UNPARKS;
         } else {
-            conn_info(conn)->spanning.has_stayed_parked = true;
+            conn_info(conn)->order.has_stayed_parked = true;
         }
     }
     note_asked(forward);
