@@ -19,7 +19,7 @@ import statistics
 import sys
 import tempfile
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import Union
 
@@ -74,11 +74,17 @@ class Load:
 LOADS = [Load.parse(line) for line in command_loads.LINES.splitlines() if line]
 
 
+def connect_directly(port: int) -> socket.socket:
+    return socket.create_connection(("127.0.0.1", port), timeout=60)
+
+
 class Client:
     """A connection that runs one load."""
 
-    def __init__(self, port: int) -> None:
-        self.link = socket.create_connection(("127.0.0.1", port), timeout=60)
+    def __init__(self, port: int,
+                 connect: Callable[[int], socket.socket] = connect_directly) -> None:
+        self.link = connect(port)
+        self.link.settimeout(60)
         self.link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.replies = self.link.makefile("rb", 1 << 18)
         self.words: dict[str, list[bytes]] = {}

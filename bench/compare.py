@@ -19,6 +19,7 @@ slices.
   scripts   a rate limiter's script, likewise
   zones     latency of three nodes as above, with 1 ms more for each sync and each round trip;
             then of single requests under a background of writes, in several configurations
+  pages     a web application's views and edits in three zones, with each kind of strong-reads
   threads   minidb with io-threads, beside minidb without
   applications  seven applications on one node and three, beside the first of the others
   changes   a consumer of the stream of changes, and a point-in-time restore
@@ -53,6 +54,7 @@ import changes_bench
 import cluster_bench
 import command_bench
 import json_bench
+import pages_bench
 import search_bench
 import servers
 import tier_bench
@@ -381,6 +383,28 @@ def contenders(run: Run) -> list[waits_bench.Contender]:
     return found
 
 
+def pages(run: Run) -> None:
+    pages_bench.measure(functools.partial(page_contenders, run), 3 * run.slices // 2)
+
+
+def page_contenders(run: Run) -> list[pages_bench.Contender]:
+    program = command_bench.VALKEY if shutil.which(command_bench.VALKEY) else run.programs[0]
+    found = []
+    for form, sync in ("no log", ""), ("always", "always"):
+        system = replicated(run, program, sync)
+        wait_for("replicas", functools.partial(has_replicas, system[0]))
+        found.append(pages_bench.Contender(f"{name_of(program)}, {form}", system, is_minidb=False,
+                                           syncs=bool(sync)))
+    for form, reads, more in (("readindex", "readindex", ()), ("lease", "lease", ()),
+                              ("local", "local", ()),
+                              ("local, allkeys-lru", "local", pages_bench.CACHE)):
+        nodes = cluster_bench.minidb_cluster(run.place(), "--io-threads", "1", *more,
+                                             strong_reads=reads)
+        found.append(pages_bench.Contender(f"minidb, {form}", leader_first(nodes), is_minidb=True,
+                                           syncs=True))
+    return found
+
+
 def threads(run: Run) -> None:
     systems = filled(run, [[servers.minidb(run.place(), "--io-threads", count)] for count in "21"])
     requests = int(25_000 * run.scale)
@@ -442,8 +466,8 @@ def summary(run: Run) -> None:
 
 
 PARTS = {part.__name__: part for part in (strings, types, latency, memory, three, unlogged, idle,
-                                          mixed, scripts, zones, threads, applications, changes,
-                                          bloom, json, search, tier, summary)}
+                                          mixed, scripts, zones, pages, threads, applications,
+                                          changes, bloom, json, search, tier, summary)}
 
 
 def main() -> None:
@@ -463,7 +487,7 @@ def main() -> None:
         if shutil.which(program) is None:
             sys.exit(f"{program} is missing")
     names = [name_of(program) for program in programs]
-    if PARTS.keys() & options.only:
+    if (PARTS.keys() - {"pages"}) & set(options.only):
         print("|", " | ".join(["figure", "minidb", *names, ""]), "|\n|" + "---|" * (len(names) + 3))
     with tempfile.TemporaryDirectory(prefix="minidb-bench-") as directory:
         run = (Run(programs, directory, servers.KEYS // 10, 3, 0.4) if options.quick

@@ -5,9 +5,12 @@ when the one before has been answered.  As a program, with a port and a number o
 the client: it prints each row's median in milliseconds.
 """
 import contextlib
+import ctypes
+import functools
 import os
 import socket
 import statistics
+import struct
 import subprocess
 import sys
 import time
@@ -47,6 +50,22 @@ def apart(sync_us: int = 1000, trip_us: int = 1000) -> Iterator[None]:
         yield
     finally:
         os.environ["LD_PRELOAD"] = before
+
+
+@functools.cache
+def loaded(library: str) -> ctypes.CDLL:
+    return ctypes.CDLL(library, use_errno=True)
+
+
+def connect_from_afar(port: int) -> socket.socket:
+    """Slows this one connection of a program that was not started `apart`."""
+    link = socket.socket()
+    address = struct.pack("=HH4s8x", socket.AF_INET, socket.htons(port),
+                          socket.inet_aton("127.0.0.1"))
+    if loaded(LIBRARY).connect(link.fileno(), address, len(address)) != 0:
+        link.close()
+        raise OSError(ctypes.get_errno(), f"cannot connect to port {port}")
+    return link
 
 
 def demand_slowed(server: servers.Server) -> None:
