@@ -124,6 +124,19 @@ TEST(a_write_that_was_overtaken_is_not_repeated)
     several_free(&nodes);
 }
 
+/* What follows an unconfirmed read is numbered, so the successor can be asked what became of it. */
+TEST(a_pipeline_after_a_read_is_answered_by_a_node_that_lags)
+{
+    struct several nodes = cluster_of(6, "1", "readindex");
+    struct replica *old = replica_on(&nodes, nodes.leader);
+    depose(&nodes, "GET cached\r\nEVAL \"return redis.call('incr',KEYS[1])\" 1 n\r\n"
+                   "APPEND k a\r\n");
+    old->is_repairing = true;
+    sim_net_heal(nodes.world);
+    CHECK(begins(answers(nodes.leader, ORPHANS_WAIT_MS + 1000), "$-1\r\n:1\r\n:1\r\n"));
+    several_free(&nodes);
+}
+
 TEST(an_expiry_counts_from_the_repetition)
 {
     struct several nodes = cluster_of(7, "1", "readindex");
