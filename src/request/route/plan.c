@@ -66,8 +66,9 @@ static bool awaits_own_disk(const struct dispatch *dispatch, const struct replic
 }
 
 /* What runs here by way of forward.c.  A read that will wait for its confirmation: what its
- * connection sends next stays behind it.  A write that a late successor may overwrite: it is then
- * sent there.  A pop: if this node is cut off, the next leader is asked what became of it;
+ * connection sends next stays behind it, and is numbered.  So a deposed leader gets them answered
+ * even if it lags, where orphans would fail.  A write that a late successor may overwrite: it is
+ * then sent there.  A pop: if this node is cut off, the next leader is asked what became of it;
  * and a read after such a pop, which has to follow it there.  A request that was overtaken: a
  * deposed leader takes all kept requests after its own for undone (remote/deposed.c).  And any
  * request while the group awaits this node's disk. */
