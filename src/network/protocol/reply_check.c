@@ -127,14 +127,8 @@ static void value_done(struct value_walk *walk)
     }
 }
 
-size_t reply_value_size(struct slice resp)
-{
-    uint32_t gaps = 0;
-    size_t size = reply_value_size_gaps(resp, &gaps);
-    return gaps == 0 ? size : 0;
-}
-
-size_t reply_value_size_gaps(struct slice resp, uint32_t *out_gaps)
+/* It is not inlined, so that plain values do not pay for its stack. */
+__attribute__((noinline)) static size_t walk_size(struct slice resp, uint32_t *out_gaps)
 {
     struct value_walk walk; /* its stack is not cleared: that would take longer than most walks */
     walk.at = resp.data;
@@ -148,4 +142,18 @@ size_t reply_value_size_gaps(struct slice resp, uint32_t *out_gaps)
     } while (walk.depth > 0);
     *out_gaps = walk.gaps;
     return (size_t)(walk.at - resp.data);
+}
+
+size_t reply_value_size_gaps(struct slice resp, uint32_t *out_gaps)
+{
+    size_t size = reply_plain_size(resp);
+    *out_gaps = 0;
+    return LIKELY(size > 0) ? size : walk_size(resp, out_gaps);
+}
+
+size_t reply_value_size(struct slice resp)
+{
+    uint32_t gaps = 0;
+    size_t size = reply_value_size_gaps(resp, &gaps);
+    return gaps == 0 ? size : 0;
 }

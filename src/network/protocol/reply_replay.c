@@ -49,16 +49,6 @@ static struct slice encoded_bulk(struct encoded *value)
     return bulk;
 }
 
-/* Integers and bulks have the same bytes in RESP2 and RESP3.  True: `rest` begins behind one. */
-static bool encoded_skip_plain(struct encoded *value)
-{
-    bool is_bulk = value->kind == '$' && value->line.data[0] != '-';
-    if (is_bulk) {
-        (void)encoded_bulk(value);
-    }
-    return is_bulk || value->kind == ':';
-}
-
 static void replay_text(struct reply *reply, const struct encoded *value)
 {
     char *text = mem_alloc(value->line.size + 1);
@@ -233,22 +223,29 @@ void reply_encoded(struct reply *reply, struct slice value)
     buffer_append_slice(reply->out, value);
 }
 
+/* Returns what follows the value, or the head of an aggregate. */
+__attribute__((noinline)) static struct slice replay_first(struct reply *reply, struct slice resp)
+{
+    struct encoded value = encoded_read(resp);
+    replay_one(reply, &value);
+    return value.rest;
+}
+
 void reply_replay(struct reply *reply, struct slice resp)
 {
-    if (slice_equal(resp, slice_from("+OK\r\n"))) { /* as most writes answer */
-        reply_ok(reply);
-        return;
-    }
+    /* Plain values have the same bytes in RESP2 and RESP3. */
     bool is_resp = reply->protocol != PROTOCOL_JSON && !reply->is_sink;
     while (resp.size > 0) {
-        struct encoded value = encoded_read(resp);
-        if (is_resp && encoded_skip_plain(&value)) {
-            ASSERT(reply->owed > 0);
-            reply->owed -= 1;
-            buffer_append(reply->out, resp.data, resp.size - value.rest.size);
-        } else {
-            replay_one(reply, &value);
+        size_t size = reply_plain_size(resp);
+        if (size == 0 || (!is_resp && resp.data[0] != '+')) {
+            resp = replay_first(reply, resp);
+            continue;
         }
-        resp = value.rest;
+        if (resp.data[0] == '+') {
+            reply_ok(reply);
+        } else {
+            reply_encoded(reply, slice_make(resp.data, size));
+        }
+        resp = slice_make(resp.data + size, resp.size - size);
     }
 }
