@@ -224,6 +224,9 @@ struct conn *asker_conn(const struct asker *asker)
     if (LIKELY(asker->kind == ASKER_CLIENT)) {
         return asker->client.conn;
     }
+    if (asker->kind == ASKER_REMOTE) {
+        return NULL;
+    }
     struct asker whole = asker_of_whole(asker);
     return whole.kind == ASKER_CLIENT      ? whole.client.conn
            : whole.kind == ASKER_WATCHING  ? watching_conn(whole.watching)

@@ -83,8 +83,8 @@ static bool kept_answered(struct forward *forward, struct kept *kept, struct sli
 
 static bool error_is(struct slice resp, const char *error)
 {
-    size_t size = strlen(error);
-    return resp.size > size && resp.data[0] == '-' && memcmp(resp.data + 1, error, size) == 0;
+    return resp.size > 0 && resp.data[0] == '-' &&
+           reply_begins(slice_make(resp.data + 1, resp.size - 1), error);
 }
 
 /* True when the error leaves a pop in doubt only because that leader had no majority.  One that was

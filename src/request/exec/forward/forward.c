@@ -567,11 +567,9 @@ bool forward_holds(const struct forward *forward, uint32_t group)
     if (LIKELY(list_is_empty(&asked->requests))) {
         return false;
     }
-    const struct replica *replica = consensus_replica(forward->consensus, group);
-    bool have_all_run = asked->route == own_route(forward) && replica != NULL &&
-                        asked->term == replica->term && asked->cursor == &asked->requests &&
-                        asked->reads == 0;
-    return !have_all_run;
+    return asked->reads > 0 || asked->cursor != &asked->requests ||
+           asked->route != own_route(forward) ||
+           asked->term != consensus_replica(forward->consensus, group)->term;
 }
 
 /* This is the link to the node now.  All that was under way over another one is sent again. */
