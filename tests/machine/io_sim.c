@@ -530,6 +530,11 @@ void sim_node_clock_rate(struct sim_node *node, uint32_t rate_ppm)
     }
 }
 
+void sim_node_work_ms(struct sim_node *node, uint32_t work_ms)
+{
+    node->work_ms = work_ms;
+}
+
 void sim_world_wall_hold(struct sim_world *world, uint64_t wall_ms)
 {
     world->held_wall_ms = wall_ms;
@@ -603,14 +608,22 @@ struct sim_io *sim_io_from(struct io *io)
     return (struct sim_io *)io;
 }
 
+static const struct sim_node *node_after_work(struct io *io)
+{
+    struct sim_node *node = sim_io_from(io)->node;
+    node->clock_local_ns += node->work_ms * (NS_PER_S / 1000);
+    node->wall_offset_ms += node->work_ms;
+    return node;
+}
+
 static uint64_t sim_clock_ns(struct io *io)
 {
-    return node_local_ns(sim_io_from(io)->node);
+    return node_local_ns(node_after_work(io));
 }
 
 static uint64_t sim_wall_us(struct io *io)
 {
-    const struct sim_node *node = sim_io_from(io)->node;
+    const struct sim_node *node = node_after_work(io);
     if (node->world->held_wall_ms != 0) {
         return node->world->held_wall_ms * 1000;
     }

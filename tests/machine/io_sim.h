@@ -161,6 +161,9 @@ bool sim_node_is_up(const struct sim_node *node); /* has a process */
 void sim_node_pause(struct sim_node *node, uint64_t duration_ns);
 /* Makes the node's clocks run at rate_ppm (1000000: true) from now on. */
 void sim_node_clock_rate(struct sim_node *node, uint32_t rate_ppm);
+/* A turn otherwise takes no time that the node could see.  From now on its clocks advance by so
+ * much whenever it reads one, as if the work since the last reading had taken that long. */
+void sim_node_work_ms(struct sim_node *node, uint32_t work_ms);
 /* Moves the node's wall clock. */
 void sim_node_wall_step(struct sim_node *node, int64_t step_ms);
 const char *sim_node_name(const struct sim_node *node);

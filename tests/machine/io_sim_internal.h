@@ -231,6 +231,7 @@ struct sim_node {
     uint64_t clock_true_ns;  /* at this true time ... */
     uint64_t clock_local_ns; /* ... the node's clock showed this */
     uint32_t clock_rate_ppm;
+    uint32_t work_ms;
     int64_t wall_offset_ms;
     uint64_t crash_countdown; /* 0: none */
     bool crash_power_loss;
