@@ -4,6 +4,7 @@
 #include "replication/read_leases.h"
 
 #include "base/mutant.h"
+#include "io/io.h"
 #include "io/log.h"
 #include "replication/consensus.h"
 
@@ -44,11 +45,18 @@ void read_leases_return(struct consensus *consensus)
     }
 }
 
+uint64_t read_leases_turn_ms(const struct consensus *consensus)
+{
+    uint64_t wall_ms = io_wall_ms(consensus->io);
+    return wall_ms > consensus->wall_ms ? wall_ms - consensus->wall_ms : 0;
+}
+
 void read_leases_note_step(struct consensus *consensus, struct replica *replica)
 {
     const struct raft_output *output = consensus->output;
     if (output->is_lease_taken) {
-        replica->granted.leader_ms = consensus->message->message.sent_ms;
+        const struct raft_message *grant = &consensus->message->message;
+        replica->granted.leader_ms = grant->sent_ms != 0 ? grant->sent_ms + grant->commit : 0;
         replica->granted.own_ms = consensus->wall_ms;
     }
     if (UNLIKELY(output->barred_node != 0)) {

@@ -34,6 +34,10 @@ struct leader_time {
 void read_leases_follow(struct consensus *consensus, bool is_willing);
 /* Sends word at once.  The keepalive thread may call this while a command runs. */
 void read_leases_return(struct consensus *consensus);
+/* Returns how old consensus->wall_ms is.  A grant carries that in `commit`, because the holder
+ * needs a time that was read after it asked, and a long command may have run earlier in the turn.
+ */
+uint64_t read_leases_turn_ms(const struct consensus *consensus);
 /* After each step of the replica. */
 void read_leases_note_step(struct consensus *consensus, struct replica *replica);
 

@@ -205,6 +205,18 @@ TEST(a_key_that_may_be_due_needs_a_read_index)
     several_free(&nodes);
 }
 
+/* A long command may have run since the leader's turn began. */
+TEST(a_grant_has_the_time_at_which_it_was_made)
+{
+    struct several nodes = cluster_with(3, "groups", "1");
+    sim_node_work_ms(nodes.leader->node, 1);
+    CHECK(begins(ASK(nodes.first, "GET", "k"), "$3\r\nold"));
+    CHECK(is_holder(&nodes, nodes.first));
+    const struct replica *holder = replica_on(&nodes, nodes.first);
+    CHECK(holder->granted.leader_ms > holder->read_ms);
+    several_free(&nodes);
+}
+
 /* ── writes ──────────────────────────────────────────────────────────────────────────────────── */
 
 TEST(a_holders_slow_disk_delays_no_write)
