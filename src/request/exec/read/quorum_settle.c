@@ -362,9 +362,9 @@ static bool run_here(struct quorum *quorum, struct inquiry *inquiry, struct leve
     }
     uint64_t start_ns = io_clock_ns(shard->io);
     struct command_stats_delta ignored = { 0 };
-    struct quorum_value value =
-        quorum_value_of(shard, inquiry->group, read->command, call.argc, call.argv, inquiry->moment,
-                        read->has_run ? &ignored : &shard->delta, &quorum->captured);
+    struct quorum_value value = quorum_value_of(
+        shard, inquiry->group, read->command, call.argc, call.argv, inquiry->moment,
+        /* is_use= */ !read->has_run, read->has_run ? &ignored : &shard->delta, &quorum->captured);
     if ((read->command->flags & COMMAND_KEYSPACE) == 0 && !read->has_run) {
         meter_one(shard->meter, read->command, call.argv, call.argc, asker_conn(&read->asker),
                   shard->now_ms, io_clock_ns(shard->io) - start_ns);

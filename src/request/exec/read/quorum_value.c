@@ -61,7 +61,8 @@ static uint64_t versions_of(const struct shard *shard, const struct replica *rep
 struct quorum_value quorum_value_of(struct shard *shard, uint32_t group,
                                     const struct command *command, uint32_t argc,
                                     const struct slice *argv, struct read_moment moment,
-                                    struct command_stats_delta *stats, struct buffer *captured)
+                                    bool is_use, struct command_stats_delta *stats,
+                                    struct buffer *captured)
 {
     struct reply reply;
     const struct replica *replica = consensus_replica(shard->consensus, group);
@@ -70,7 +71,10 @@ struct quorum_value quorum_value_of(struct shard *shard, uint32_t group,
     captured->size = 0;
     reply_begin_kept(&reply, captured);
     reply.gaps_left = REPLY_GAPS_MAX;
+    bool counts_uses = shard->keyspace.counts_uses;
+    shard->keyspace.counts_uses = counts_uses && is_use;
     shard_run_read_as_of(shard, command, argc, argv, place, moment, stats, &reply);
+    shard->keyspace.counts_uses = counts_uses;
     reply_end(&reply);
     bool is_refused = reply.is_error && reply_begins(buffer_slice(captured), refusal);
     struct quorum_value value = {

@@ -21,11 +21,13 @@
 #include "wire/quorum_wire.h"
 
 /* Runs the read against what the replica has applied.  The reply in RESP3 replaces what is in
- * `captured`, and value.reply borrows it.  value.gaps are the caller's. */
+ * `captured`, and value.reply borrows it.  value.gaps are the caller's.  A read may run many
+ * times, and only the run with `is_use` counts as a use of its keys for eviction. */
 struct quorum_value quorum_value_of(struct shard *shard, uint32_t group,
                                     const struct command *command, uint32_t argc,
                                     const struct slice *argv, struct read_moment moment,
-                                    struct command_stats_delta *stats, struct buffer *captured);
+                                    bool is_use, struct command_stats_delta *stats,
+                                    struct buffer *captured);
 
 /* What one replica said, and up to where it had applied its log. */
 struct quorum_said {

@@ -60,7 +60,7 @@ static void value_put(struct quorum *quorum, const struct quorum_question *quest
     struct quorum_value value = { .version = QUORUM_NOT_READ };
     if (replica != NULL && is_read_of(shard, command, call, question->group)) {
         value = quorum_value_of(shard, question->group, command, call->argc, call->argv, moment,
-                                &ignored, &quorum->captured);
+                                /* is_use= */ question->wants_replies, &ignored, &quorum->captured);
     }
     size_t reply = 0;
     if (question->wants_replies && value.reply.size > 0) {
