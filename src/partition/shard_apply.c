@@ -39,6 +39,7 @@ enum {
     USUAL_ENTRY_BYTES = 128, /* so much of an entry is fetched ahead */
     ENTRIES_AHEAD = 8,
     BATCH_BYTES_AHEAD = 16 << 10,
+    QUICK_EFFECTS_BYTES = 16 << 10, /* so many are applied well within METER_HOLD_NS */
     BYTES_AHEAD = ENTRIES_AHEAD * USUAL_ENTRY_BYTES, /* among commands that share an entry */
 };
 
@@ -872,7 +873,7 @@ static ALWAYS_INLINE void apply_staged(struct shard *shard, uint32_t count,
 {
     uint64_t start_ns = io_clock_ns(shard->io);
     uint64_t held_ns = shard->meter->held_ns;
-    bool has_effects = false;
+    size_t effects_bytes = 0;
     struct fetch fetch;
     fetch_begin(&fetch);
     for (uint32_t i = 0; i < count; i++) {
@@ -883,12 +884,12 @@ static ALWAYS_INLINE void apply_staged(struct shard *shard, uint32_t count,
             prefetch_line(&shard->groups[stage->entry.group].is_spoiled);
             fetch_add(&fetch, shard->keyspace.partitions[stage->entry.group], stage->hash,
                       stage->decoded.command, stage->decoded.argc, stage->decoded.argv);
-        } else {
-            has_effects |= stage->entry.kind == ENTRY_EFFECT;
+        } else if (stage->entry.kind == ENTRY_EFFECT) {
+            effects_bytes += stage->entry.body.size;
         }
     }
     fetch_run(&fetch);
-    if (has_effects) {
+    if (effects_bytes > 0) {
         fetch_effects(shard, count);
     }
     for (uint32_t i = 0; i < count; i++) {
@@ -896,8 +897,8 @@ static ALWAYS_INLINE void apply_staged(struct shard *shard, uint32_t count,
     }
     uint64_t took_ns =
         meter_without_holds(shard->meter, held_ns, io_clock_ns(shard->io) - start_ns);
-    if (UNLIKELY(took_ns >= METER_HOLD_NS) && has_effects) {
-        /* The effects of a script may be large, and the commands beside them are not to blame. */
+    if (UNLIKELY(took_ns >= METER_HOLD_NS) && effects_bytes > QUICK_EFFECTS_BYTES) {
+        /* The effects of a script are large, and the commands beside them are not to blame. */
         shard->meter->held_ns += took_ns;
         took_ns = METER_HOLD_NS - 1;
     }
