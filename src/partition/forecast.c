@@ -239,6 +239,9 @@ struct forecast forecast_reply(const struct shard *shard, const struct command *
     return sum;
 }
 
+/* HMGET may name one field again and again.  So many fields are taken to be different ones. */
+enum { DISTINCT_FIELDS_MAX = 16 };
+
 uint64_t forecast_small_values(const struct shard *shard, const struct call *call)
 {
     uint64_t bytes = 0;
@@ -251,6 +254,9 @@ uint64_t forecast_small_values(const struct shard *shard, const struct call *cal
                                                  : (kv_entry_flags(entry) & KV_ENTRY_SHARED) == 0);
         bytes += is_small ? kv_entry_value_size(entry) + ITEM_FRAMING_BYTES : 0;
     }
-    bool may_repeat = forecast_shapes[call->command->id] == SHAPE_COUNTED;
-    return may_repeat ? bytes * counted(call, /* items= */ 1) : bytes;
+    uint8_t shape = forecast_shapes[call->command->id];
+    if (shape == SHAPE_NAMED && call->argc > DISTINCT_FIELDS_MAX) {
+        return bytes * call->argc / DISTINCT_FIELDS_MAX;
+    }
+    return shape == SHAPE_COUNTED ? bytes * counted(call, /* items= */ 1) : bytes;
 }

@@ -216,6 +216,22 @@ TEST(pipelined_subscriptions_keep_their_order_and_hold_back_other_requests)
     several_free(&nodes);
 }
 
+TEST(a_new_connection_reads_slowly_at_a_replica_that_is_behind)
+{
+    struct several nodes = cluster_new(TRIPS);
+    stop_comparing(&nodes);
+    halt_followers(&nodes, true);
+    CHECK_EQ(number_of(ASK(nodes.leader, "SETRANGE", "k", "199999", "x")), 200000);
+    wait_ms(&nodes, 10000);
+    reconnect(nodes.first);
+    for (uint32_t i = 0; i < 300; i++) {
+        send_text(nodes.first, "GET k\r\n");
+    }
+    wait_ms(&nodes, UNIT_MS / 2);
+    CHECK_EQ(nodes.first->minidb->server->owed, WINDOW_FIRST_DEPTH + 1);
+    several_free(&nodes);
+}
+
 static struct several with_outsider(enum unit unit)
 {
     const char *const options[] = {

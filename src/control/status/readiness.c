@@ -103,6 +103,7 @@ static bool is_current(struct cluster *cluster, struct replica *replica,
         watch->read_id = 0;
         watch->is_current = replica_is_leader(replica) && replica->applied_term == replica->term;
     }
+    replica->is_current = watch->is_current;
     return watch->is_current;
 }
 

@@ -17,8 +17,8 @@ static bool is_read_of_other(const struct dispatch *dispatch, const struct reque
            (command_effect(request->command, request->argc, request->argv) & COMMAND_WRITE) == 0;
 }
 
-/* Whether the call reads only the keys that it names, and this node's replicas of them show all
- * that its connection has written or seen. */
+/* Whether the call reads only the keys that it names, and this node's replicas of them keep up, and
+ * show all that its connection has written or seen. */
 static bool reads_known_values(const struct shard *shard, struct conn *conn,
                                const struct call *call)
 {
@@ -30,7 +30,9 @@ static bool reads_known_values(const struct shard *shard, struct conn *conn,
     }
     for (struct key_walk walk = { 0 }; call_key_next(call, &walk);) {
         uint32_t partition = keyspace_partition(&shard->keyspace, call->argv[walk.at]);
-        if (!seen_is_applied(consensus_replica(shard->consensus, partition), conn)) {
+        const struct replica *replica = consensus_replica(shard->consensus, partition);
+        if (!(replica->is_current || replica_is_leader(replica)) ||
+            !seen_is_applied(replica, conn)) {
             return false;
         }
     }
