@@ -688,7 +688,10 @@ static bool commit(struct shard *shard, struct replica *replica, struct overlay_
         abandon(&requests[0], "");
         buffer_printf(&requests[0].answer, "-%s\r\n", failure);
     }
-    /* What takes long has ended the run, and is not to run again and again. */
+    /* What takes long ends the run from now on, and is not to run again and again. */
+    for (uint32_t i = 0; i < *count; i++) {
+        requests[i].holds_temporary = false;
+    }
     *count = *count > 1 && !out->has_failed ? *count - 1 : (*count + 1) / 2;
     out->has_failed = true;
     return false;

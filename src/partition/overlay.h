@@ -48,7 +48,8 @@ struct overlay_request {
     bool is_write, is_logged_read, is_shadow, lists_keys; /* as in struct request */
     bool is_guest; /* it could run without an overlay, and is postponed if it cannot be logged */
     bool may_wait_for_disk;
-    /* It leaves a value that one of the next few requests deletes, so the run should go on. */
+    /* It leaves a value that one of the next few requests deletes, so the run should go on.  This
+     * is cleared if what ran could not be logged together. */
     bool holds_temporary;
     bool is_beside_pieces; /* another request's are under way in the group */
 

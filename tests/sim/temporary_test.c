@@ -4,6 +4,8 @@
  */
 #include "several.h"
 
+#include "base/thresholds.h"
+
 enum { MEMBERS = 2000, LITTLE_BYTES = 2000 };
 
 #define STORE "ZINTERSTORE tmp 2 za zb\r\n"
@@ -94,6 +96,38 @@ TEST(a_value_that_outlives_its_commit_is_logged)
     CHECK(logged_by(&nodes, nodes.first, PAGE, PAGE_REPLIES) < LITTLE_BYTES);
     CHECK_EQ(number_of(ASK(nodes.second, "EXISTS", "tmp")), 0);
     several_free(&nodes);
+}
+
+/* Returns how often ZUNIONSTORE runs for 13 results that are too large to be logged together. */
+static int64_t runs_before(const char *last_request)
+{
+    struct machine *machine = machine_make(1);
+    option(machine, "request-timeout", "3600000");
+    start(machine);
+    sim_world_options(machine->world)->segment_bytes_max = UINT32_MAX;
+    fill(machine, "ZADD za", /* has_scores= */ true);
+    struct buffer text = { 0 };
+    for (char name = 'a'; name <= 'm'; name++) {
+        buffer_printf(&text, "ZUNIONSTORE %c 1 za\r\n", name);
+    }
+    buffer_printf(&text, "%s\r\n%c", last_request, 0);
+    struct thresholds usual = thresholds;
+    thresholds.append_bytes = thresholds.whole_values_cost = thresholds.draft_cost = 4096;
+    sim_node_work_ms(machine->node, 11); /* Each request outlasts a run. */
+    send_text(machine, text.data);
+    CHECK(strstr(answers(machine, 20000), ":2000\r\n:12\r\n") != NULL);
+    thresholds = usual;
+    const char *calls = strstr(ASK(machine, "INFO", "commandstats"), "zunionstore:calls=");
+    int64_t runs = calls != NULL ? strtol(strchr(calls, '=') + 1, NULL, 10) : -1;
+    buffer_free(&text);
+    machine_free(machine);
+    return runs;
+}
+
+TEST(large_results_beside_a_temporary_value_are_tried_together_only_once)
+{
+    int64_t usual = runs_before("EXISTS a b c d e f g h i j k l");
+    CHECK(usual >= 13 && runs_before("DEL a b c d e f g h i j k l") <= usual + 2 * 13);
 }
 
 TEST(a_temporary_value_waits_for_a_write_of_a_key_that_it_needs)

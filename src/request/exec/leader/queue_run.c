@@ -407,10 +407,27 @@ static uint32_t without_open_temporary(const struct request_queue *queue,
     return closed > 0 || queue->must_drain ? closed : count;
 }
 
+/* Ends the marks of guests_mark.  A deletion whose temporary value has met a failed commit is no
+ * guest again, since each attempt runs all that it held together. */
+static void guests_unmark(struct request_queue *queue, struct queued *const *items,
+                          const struct overlay_request *requests, uint32_t count)
+{
+    bool has_failed = false;
+    for (uint32_t i = 1; i < count; i++) {
+        bool is_held = items[i - 1]->holds_temporary;
+        has_failed = is_held && (has_failed || !requests[i - 1].holds_temporary);
+        items[i]->is_declined |= has_failed && overlay_is_deletion(requests[i].command);
+    }
+    for (struct queued *item = queue->first; item != NULL; item = item->next) {
+        item->is_guest = item->holds_temporary = false;
+    }
+}
+
 static void run_overlaid(struct dispatch *dispatch, struct replica *replica,
                          struct request_queue *queue)
 {
-    uint32_t wanted = queue->overlaid + guests_mark(dispatch, queue);
+    uint32_t guests = guests_mark(dispatch, queue);
+    uint32_t wanted = queue->overlaid + guests;
     uint32_t most = wanted < thresholds.overlay_requests ? wanted : thresholds.overlay_requests;
     struct overlay_request *requests = arena_alloc(&dispatch->arena, most * sizeof(*requests));
     struct queued **items = arena_alloc(&dispatch->arena, most * sizeof(struct queued *));
@@ -420,12 +437,11 @@ static void run_overlaid(struct dispatch *dispatch, struct replica *replica,
     queue->must_drain = false;
     uint32_t count = choose(dispatch, replica, queue, requests, items, most);
     count = without_open_temporary(queue, items, count);
-    for (struct queued *item = queue->first; wanted > queue->overlaid && item != NULL;
-         item = item->next) {
-        item->is_guest = item->holds_temporary = false;
-    }
     struct overlay_rest *rest = NULL;
     uint32_t ran = count > 0 ? overlay_run(dispatch->shard, replica, requests, count, &rest) : 0;
+    if (guests > 0) {
+        guests_unmark(queue, items, requests, count);
+    }
     if (UNLIKELY(ran > 0 && requests[0].is_postponed && requests[0].is_guest)) {
         items[0]->is_declined = true;
         ran = 0;
