@@ -24,7 +24,8 @@
 #include "storage/values/items_large.h"
 
 enum {
-    SHORT_BYTES = 64, /* such a value is put whatever it was */
+    SHORT_BYTES = 64,          /* such a value is put whatever it was */
+    CHANGE_FIRST_BYTES = 4096, /* Most changes fit, so that their buffer does not have to grow. */
 };
 
 struct logging {
@@ -252,6 +253,7 @@ static bool log_change(struct logging *logging, const struct kv_entry *entry,
     struct items_lent lent;
     lent.count = 0;
     logging->text.size = 0;
+    (void)buffer_reserve(&logging->text, CHANGE_FIRST_BYTES);
     if (!value_ops_of(large->type)
              ->diff(before, large, bytes < room && !is_quiet ? bytes : room,
                     may_draft_texts(logging) && !is_quiet ? &lent : NULL, &logging->text)) {

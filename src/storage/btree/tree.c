@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/order.h"
 #include "storage/btree/tree_concat.h"
 #include "storage/btree/tree_inner.h"
 #include "storage/btree/tree_leaf.h"
@@ -366,6 +367,30 @@ static const struct tree_node *walk_node(const struct tree_walk *walk, uint32_t 
     return walk->depth == 0 ? NULL : walk->nodes[walk->depth - 1 - level];
 }
 
+/* Both walks are in a node of this level.  Moves them to the last of its next siblings that they
+ * share, without reading those, and returns how many items these have. */
+static uint64_t siblings_skip(struct tree_walk *a, struct tree_walk *b, uint32_t level)
+{
+    if (level + 1 >= a->depth || level + 1 >= b->depth) {
+        return 0;
+    }
+    const struct tree_inner *above_a = tree_inner_of(walk_node(a, level + 1));
+    const struct tree_inner *above_b = tree_inner_of(walk_node(b, level + 1));
+    uint32_t *at_a = &a->at[a->depth - 2 - level];
+    uint32_t *at_b = &b->at[b->depth - 2 - level];
+    const struct tree_branch *next_a = &above_a->branches[*at_a + 1];
+    const struct tree_branch *next_b = &above_b->branches[*at_b + 1];
+    uint64_t most = min_u64(above_a->node.count - *at_a, above_b->node.count - *at_b) - 1;
+    uint64_t items = 0;
+    uint32_t count = 0;
+    for (; count < most && next_a[count].node == next_b[count].node; count++) {
+        items += tree_branch_items(&next_a[count]);
+    }
+    *at_a += count;
+    *at_b += count;
+    return items;
+}
+
 uint64_t tree_skip_shared(struct tree_walk *a, struct tree_walk *b)
 {
     uint32_t edge_a = walk_edge(a);
@@ -373,15 +398,16 @@ uint64_t tree_skip_shared(struct tree_walk *a, struct tree_walk *b)
     for (uint32_t level = edge_a < edge_b ? edge_a : edge_b; level-- > 0;) {
         const struct tree_node *node = walk_node(a, level);
         if (node != NULL && node == walk_node(b, level)) {
+            uint64_t items = node_sums(node).items + siblings_skip(a, b, level);
             walk_skip(a, level);
             walk_skip(b, level);
-            return tree_node_sums(node).items;
+            return items;
         }
     }
     return 0;
 }
 
-enum { NEAR_LEAVES = 8 };
+enum { NEAR_LEAVES = 2 }; /* Most changes touch one leaf, and the next one is shared. */
 
 struct seen_leaf {
     uintptr_t leaf;

@@ -200,8 +200,8 @@ uint32_t tree_next_keys(struct tree_walk *walk, uint32_t max, struct slice *out_
 MUST_USE bool tree_previous(struct tree_walk *walk, struct tree_item *out_item);
 
 /* Of two trees, one of which was a copy of the other: when both walks stand at the beginning of a
- * node that the trees share, moves both past it.  Returns how many items that were; 0: there is
- * none. */
+ * node that the trees share, moves both past it and the shared siblings that follow.  Returns how
+ * many items that were; 0: there is none. */
 uint64_t tree_skip_shared(struct tree_walk *a, struct tree_walk *b);
 /* Moves both to the next leaf that the trees share, or to both ends.  They stand at the beginning
  * of leaves, or have ended.  *out_a, *out_b: how many items stood before.  It costs by the leaves

@@ -120,12 +120,19 @@ static struct tree_branch branch_of(struct tree_node *node)
                                  tree_node_order(node) };
 }
 
+/* Makes the strip empty.  An initialiser would also clear the branches, which take kilobytes. */
+static void strip_begin(struct strip *strip, unsigned level)
+{
+    strip->level = level;
+    strip->count = 0;
+    strip->items = strip->bytes = strip->memory = 0;
+}
+
 /* Adds the branches of a node, of which it takes over a share. */
 static void strip_take(struct tree_heap *heap, struct strip *strip, struct tree_node *node)
 {
     const struct tree_inner *inner = tree_inner_of(node);
     ASSERT(strip->count + node->count <= ARRAY_COUNT(strip->branches));
-    strip->level = node->level;
     memcpy(strip->branches + strip->count, inner->branches, node->count * sizeof(*inner->branches));
     strip->count += node->count;
     strip->items += inner->items;
@@ -227,7 +234,8 @@ static struct tree_node *nodes_join(struct tree_heap *heap, struct tree_node *le
     if (left->level == 0) {
         return tree_leaf_join(heap, left, right);
     }
-    struct strip strip = { .count = 0 };
+    struct strip strip;
+    strip_begin(&strip, left->level);
     strip_take(heap, &strip, left);
     uint32_t seam = strip.count;
     strip_take(heap, &strip, right);
@@ -255,7 +263,8 @@ static void strip_tidy(struct tree_heap *heap, struct strip *strip, uint32_t beg
 
 struct tree_node *tree_inner_new(struct tree_heap *heap, const struct tree_row *row)
 {
-    struct strip strip = { .level = row->nodes[0]->level + 1u };
+    struct strip strip;
+    strip_begin(&strip, row->nodes[0]->level + 1u);
     for (uint32_t i = 0; i < row->count; i++) {
         struct tree_sums sums = tree_node_sums(row->nodes[i]);
         strip.items += sums.items;
@@ -270,7 +279,8 @@ struct tree_node *tree_inner_new(struct tree_heap *heap, const struct tree_row *
 struct tree_node *tree_inner_only(struct tree_heap *heap, struct tree_node *node)
 {
     ASSERT(node->count == 1);
-    struct strip strip = { .count = 0 };
+    struct strip strip;
+    strip_begin(&strip, node->level);
     strip_take(heap, &strip, node);
     return strip.branches[0].node;
 }
@@ -280,7 +290,8 @@ struct tree_inner *tree_inner_own(struct tree_heap *heap, struct tree_node *node
     if (node->refs == 1) {
         return inner_of(node);
     }
-    struct strip strip = { .count = 0 };
+    struct strip strip;
+    strip_begin(&strip, node->level);
     strip_take(heap, &strip, node);
     return inner_of(strip_node(heap, &strip, 0, strip.count));
 }
@@ -317,7 +328,8 @@ void tree_inner_splice(struct tree_heap *heap, struct tree_inner *inner, uint32_
             return;
         }
     }
-    struct strip strip = { .count = 0 };
+    struct strip strip;
+    strip_begin(&strip, inner->node.level);
     strip_take(heap, &strip, &inner->node);
     strip_splice(&strip, at, removed, row);
     bool is_first = at == 0;

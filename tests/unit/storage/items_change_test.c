@@ -246,6 +246,43 @@ TEST(ends_of_a_list)
     }
 }
 
+/* The steps of a comparison depend on a tree's depth, and not on the width of its nodes. */
+TEST(shared_siblings_are_passed_in_one_step)
+{
+    enum { LENGTH = 200000, STEPS_MAX = 6 };
+    uint64_t memory_bytes = 0;
+    struct tree_heap heap = { .memory_bytes = &memory_bytes };
+    struct tree old = { .kind = TREE_LIST };
+    for (uint32_t i = 0; i < LENGTH; i++) {
+        tree_insert(&heap, &old, i, slice_make(&i, sizeof(i)));
+    }
+    for (uint32_t rank = 0; rank < LENGTH; rank += LENGTH / 37) {
+        struct tree new = tree_share(&old);
+        struct tree_walk walks[2];
+        uint64_t passed = 0;
+        uint32_t steps = 0;
+        tree_replace(&heap, &new, rank, slice_from("four"));
+        tree_walk_begin(&walks[0], &old, 0);
+        tree_walk_begin(&walks[1], &new, 0);
+        for (; walks[0].depth != 0; steps++) {
+            uint64_t shared = tree_skip_shared(&walks[0], &walks[1]);
+            uint64_t gone = 0, come = 0;
+            if (shared == 0) {
+                tree_find_shared(&walks[0], &walks[1], &gone, &come);
+            }
+            CHECK_EQ(gone, come);
+            CHECK_EQ(passed <= rank && rank < passed + shared + gone, shared == 0);
+            passed += shared + gone;
+        }
+        CHECK_EQ(passed, LENGTH);
+        CHECK_EQ(walks[1].depth, 0);
+        CHECK(steps <= STEPS_MAX);
+        tree_free(&heap, &new);
+    }
+    tree_free(&heap, &old);
+    CHECK(!tree_reclaim(&heap, UINT32_MAX));
+}
+
 TEST(a_short_queue_logs_only_its_ends)
 {
     enum { LENGTH = 200 };
