@@ -68,8 +68,8 @@ static const char *versions_keep(struct transaction *transaction, const struct w
         if (!text_to_u64(text, &version)) {
             return "ERR a partition sent a malformed reply";
         }
-        struct slice words[] = { slice_from("3"), slice_from("watch"), watching->keys[i], text };
-        if (!transaction_add(transaction, &transaction->watches, 4, words)) {
+        struct slice words[] = { slice_from("watch"), watching->keys[i], text };
+        if (!transaction_add(transaction, &transaction->watches, ARRAY_COUNT(words), words)) {
             return "ERR the watched keys are too large; watch fewer";
         }
         transaction->keys++;

@@ -14,18 +14,40 @@ const char calls_too_large[] = "ERR the commands of the transaction are too larg
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
 
-/* Returns the number of a call's words, or 0 if the text is no number. */
-static inline uint64_t count_read(struct slice text)
+__attribute__((noinline)) static uint64_t count_read_long(struct slice text)
 {
-    if (LIKELY(text.size == 1 && text.data[0] >= '0' && text.data[0] <= '9')) {
-        return (uint64_t)(text.data[0] - '0');
-    }
     uint64_t words = 0;
     return text_to_u64(text, &words) ? words : 0;
 }
 
-bool calls_read(const struct command_table *table, uint32_t argc, const struct slice *argv,
-                uint32_t *at, struct call *out)
+/* Returns the number of a call's words, or 0 if the text is no number. */
+static inline uint64_t count_read(struct slice text)
+{
+    bool is_digit = text.size == 1 && text.data[0] >= '0' && text.data[0] <= '9';
+    return LIKELY(is_digit) ? (uint64_t)(text.data[0] - '0') : count_read_long(text);
+}
+
+/* Finds out what a call is whose name is \0 and an opcode. */
+static inline void opcode_read(const struct command_table *table, struct call *call)
+{
+    uint64_t opcode = 0;
+    const char *end = call->argv[0].data + call->argv[0].size;
+    if (varint_read(call->argv[0].data + 1, end, &opcode) != end) {
+        return; /* unknown */
+    }
+    const struct command *command = table->by_opcode(opcode);
+    if (LIKELY(command != NULL)) {
+        bool is_container = UNLIKELY(command->run == subcommand_command);
+        call->command = is_container ? command_within(command, call->argc, call->argv) : command;
+        return;
+    }
+    call->is_reply = opcode == 0 && call->argc == 2;
+    call->is_stop = opcode == 0 && call->argc == 1;
+    call->is_mark = opcode == 0 && call->argc == 3;
+}
+
+static ALWAYS_INLINE bool call_read(const struct command_table *table, uint32_t argc,
+                                    const struct slice *argv, uint32_t *at, struct call *out)
 {
     uint64_t words = *at < argc ? count_read(argv[*at]) : 0;
     if (words == 0 || words >= argc - *at) {
@@ -33,22 +55,18 @@ bool calls_read(const struct command_table *table, uint32_t argc, const struct s
     }
     *out = (struct call){ .argc = (uint32_t)words, .argv = &argv[*at + 1] };
     *at += (uint32_t)words + 1;
-    struct slice name = out->argv[0];
-    if (name.size < 2 || name.data[0] != '\0') {
+    if (out->argv[0].size < 2 || out->argv[0].data[0] != '\0') {
         out->command = table->resolve(out->argc, out->argv);
-        return true;
+    } else {
+        opcode_read(table, out);
     }
-    uint64_t opcode = 0;
-    const char *end = name.data + name.size;
-    if (varint_read(name.data + 1, end, &opcode) != end) {
-        return true; /* unknown */
-    }
-    const struct command *command = table->by_opcode(opcode);
-    out->command = command == NULL ? NULL : command_within(command, out->argc, out->argv);
-    out->is_reply = opcode == 0 && words == 2;
-    out->is_stop = opcode == 0 && words == 1;
-    out->is_mark = opcode == 0 && words == 3;
     return true;
+}
+
+bool calls_read(const struct command_table *table, uint32_t argc, const struct slice *argv,
+                uint32_t *at, struct call *out)
+{
+    return call_read(table, argc, argv, at, out);
 }
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
@@ -67,6 +85,21 @@ void words_grow(struct words *words)
         memcpy(argv, words->argv, words->argc * sizeof(*argv));
     }
     words->argv = argv;
+}
+
+void words_add_all(struct words *words, uint32_t count, const struct slice *added)
+{
+    while (UNLIKELY(words->capacity - words->argc < count)) {
+        words_grow(words);
+    }
+    struct slice *to = words->argv + words->argc;
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        to[i] = added[i];
+        bytes += varint_size(added[i].size) + added[i].size;
+    }
+    words->argc += count;
+    words->bytes += bytes;
 }
 
 void words_add_copy(struct words *words, struct slice word)
@@ -93,9 +126,20 @@ void words_add_encoded(struct words *words, struct slice encoded)
         uint64_t size = 0;
         at = varint_read(at, end, &size);
         ASSERT(at != NULL && size <= (size_t)(end - at));
-        words_add(words, slice_make(at, size));
+        if (UNLIKELY(words->argc == words->capacity)) {
+            words_grow(words);
+        }
+        words->argv[words->argc++] = slice_make(at, size);
         at += size;
     }
+    words->bytes += encoded.size;
+}
+
+void words_add_opcode(struct words *words, uint32_t opcode)
+{
+    char *name = arena_alloc(words->arena, 1 + VARINT_BYTES_MAX);
+    name[0] = '\0';
+    words_add(words, slice_make(name, (size_t)(varint_write(name + 1, opcode) - name)));
 }
 
 void words_add_reply(struct words *words, struct slice resp)
@@ -147,7 +191,7 @@ static bool watch_is_sound(const struct call *call)
     return call->argc >= 3 && call->argc % 2 == 1;
 }
 
-static bool call_is_sound(const struct call *call)
+bool call_is_sound(const struct call *call)
 {
     if (call->is_reply) {
         struct slice resp = call->argv[1];
@@ -217,6 +261,14 @@ bool call_key_run(const struct call *call, struct key_walk *walk)
     return true;
 }
 
+/* Most calls have one key, which follows their name. */
+static inline bool has_only_first_key(const struct call *call)
+{
+    const struct command *command = call->command;
+    return command != NULL && command->first_key == 1 && command->last_key == 1 && call->argc > 1 &&
+           (command->flags & COMMAND_MOVABLE_KEYS) == 0;
+}
+
 /* walk->position: where the call begins whose keys come next; walk->inner: where it stands in
  * them, or LAST_RUN, which saves looking its command up again. */
 bool exec_key_run(const struct command_table *table, uint32_t argc, const struct slice *argv,
@@ -229,7 +281,13 @@ bool exec_key_run(const struct command_table *table, uint32_t argc, const struct
         walk->inner = 0;
     }
     struct call call;
-    for (uint32_t next = at; calls_read(table, argc, argv, &next, &call); at = next) {
+    for (uint32_t next = at; call_read(table, argc, argv, &next, &call); at = next) {
+        if (LIKELY(has_only_first_key(&call))) {
+            *walk = (struct key_walk){
+                .at = at + 2, .last = at + 2, .step = 1, .position = at, .inner = LAST_RUN
+            };
+            return true;
+        }
         struct key_walk inner = { .position = walk->inner };
         if (call_key_run(&call, &inner)) {
             walk->at = at + 1 + inner.at;
@@ -258,15 +316,20 @@ static bool needs_history(const struct call *call)
 }
 
 /* A condition that only one node can judge takes the transaction out of the log. */
+uint32_t call_effect(const struct call *call)
+{
+    bool has_effect = call->command != NULL && !is_nested(call);
+    bool runs_once = call->is_stop || call->is_mark || needs_history(call);
+    return (has_effect ? command_effect(call->command, call->argc, call->argv) : 0) |
+           (runs_once ? (uint32_t)COMMAND_OTHER_KEYS : 0);
+}
+
 uint32_t exec_effect(const struct command_table *table, uint32_t argc, const struct slice *argv)
 {
     uint32_t effect = 0;
-    bool runs_once = false;
     struct call call;
     for (uint32_t at = 1; calls_read(table, argc, argv, &at, &call);) {
-        bool has_effect = call.command != NULL && !is_nested(&call);
-        effect |= has_effect ? command_effect(call.command, call.argc, call.argv) : 0;
-        runs_once |= call.is_stop || call.is_mark || needs_history(&call);
+        effect |= call_effect(&call);
     }
-    return effect | (runs_once ? (uint32_t)COMMAND_OTHER_KEYS : 0);
+    return effect;
 }

@@ -66,6 +66,12 @@ static inline uint64_t call_seed(uint64_t exec_seed, uint32_t number)
 MUST_USE bool calls_read(const struct command_table *table, uint32_t argc, const struct slice *argv,
                          uint32_t *at, struct call *out);
 
+/* Whether a partition's leader, or apply, can run the call: a data command whose arguments fit, a
+ * condition, or a known reply. */
+bool call_is_sound(const struct call *call);
+/* Returns the flags that the call adds to the exec_effect of its transaction. */
+uint32_t call_effect(const struct call *call);
+
 /* As command_key_run; the keys of WATCH have versions between them. */
 bool call_key_run(const struct call *call, struct key_walk *walk);
 /* As command_key_next. */
@@ -116,8 +122,12 @@ static inline void words_add(struct words *words, struct slice word)
     words->argv[words->argc++] = word;
     words->bytes += varint_size(word.size) + word.size;
 }
+/* The words are borrowed. */
+void words_add_all(struct words *words, uint32_t count, const struct slice *added);
 void words_add_copy(struct words *words, struct slice word); /* copied */
 void words_add_number(struct words *words, uint64_t number); /* decimal */
+/* Adds the name that stands for the command with this opcode. */
+void words_add_opcode(struct words *words, uint32_t opcode);
 /* Those in a connection's transaction (network/server/transaction.h): borrowed. */
 void words_add_encoded(struct words *words, struct slice encoded);
 void words_add_reply(struct words *words,
@@ -151,8 +161,7 @@ bool exec_is_refusal(struct slice answer);
 
 /* ── for command.c ───────────────────────────────────────────────────────────────────────────── */
 
-/* True when a partition's leader, or apply, can run these calls: data commands, conditions and
- * known replies. */
+/* True when all calls are sound, and stops and marks stand where they may. */
 bool exec_is_sound(const struct command_table *table, uint32_t argc, const struct slice *argv);
 bool exec_key_run(const struct command_table *table, uint32_t argc, const struct slice *argv,
                   struct key_walk *walk);

@@ -178,8 +178,7 @@ bool speculation_admits(struct shard *shard, const struct replica *replica,
                         uint32_t argc, const struct slice *argv)
 {
     const struct speculation *speculation = find(shard, replica);
-    if (speculation == NULL || !is_new(speculation, replica, origin) ||
-        (command_effect(command, argc, argv) & COMMAND_KEYSPACE) != 0) {
+    if (speculation == NULL || !is_new(speculation, replica, origin)) {
         return false;
     }
     unapplied_set_applied(speculation->table, replica->applied);

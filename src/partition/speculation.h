@@ -49,7 +49,7 @@ void speculation_rest(struct shard *shard, const struct replica *replica);
 bool speculation_is_open(const struct shard *shard, const struct replica *replica);
 /* Then: the table for it. */
 const struct unapplied *speculation_table(struct shard *shard, const struct replica *replica);
-/* Likewise: false if the request is known to need the drain. */
+/* Likewise: false if the request's origin or one of its keys is known to need the drain. */
 bool speculation_admits(struct shard *shard, const struct replica *replica,
                         const struct request_origin *origin, const struct command *command,
                         uint32_t argc, const struct slice *argv);

@@ -35,8 +35,10 @@ struct request {
     size_t wire_bytes;                /* its size on the wire */
     struct spool *spool;              /* where large arguments lie; may be NULL */
     struct key_place place;           /* of its first key */
+    uint32_t calls_effect;            /* An EXEC keeps its request_effect here; 0: not yet. */
     enum consistency consistency;     /* as the request names it */
     bool has_marked_keys;             /* its arguments were rewritten to name their database */
+    bool has_short_replies;           /* With calls_effect: no call needs a forecast. */
     bool by_slots;                    /* it came by the slot port */
     bool is_followed;                 /* the next request of its connection was parsed with it */
     bool is_repeat;                   /* its connection's last request had the same command */

@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/text.h"
 #include "base/varint.h"
 #include "network/server/server.h"
 
@@ -15,7 +16,9 @@ enum { FIRST_BYTES = 512 };
 struct transaction *transaction_of(struct conn_info *info)
 {
     if (info->transaction == NULL) {
-        info->transaction = mem_zalloc(sizeof(*info->transaction));
+        /* The allocator has no fast path for zeroed memory. */
+        info->transaction = mem_alloc(sizeof(*info->transaction));
+        *info->transaction = (struct transaction){ .is_open = false };
     }
     return info->transaction;
 }
@@ -35,20 +38,25 @@ void transaction_lose_watch(struct conn_info *info)
 bool transaction_add(struct transaction *transaction, struct buffer *to, uint32_t count,
                      const struct slice *words)
 {
-    size_t bytes = transaction->queue.size + transaction->watches.size;
+    char digits[TEXT_I64_BYTES_MAX];
+    struct slice number = slice_make(digits, text_from_u64(count, digits));
+    size_t bytes = 1 + number.size;
     for (uint32_t i = 0; i < count; i++) {
         bytes += varint_size(words[i].size) + words[i].size;
     }
-    if (bytes > REQUEST_BYTES_MAX || count >= REQUEST_ARGS_MAX - transaction->words) {
+    if (transaction->queue.size + transaction->watches.size + bytes > REQUEST_BYTES_MAX ||
+        count + 1 >= REQUEST_ARGS_MAX - transaction->words) {
         return false;
     }
     if (to->capacity == 0) {
         buffer_grow(to, FIRST_BYTES);
     }
+    char *at = varint_write_sized(buffer_reserve(to, bytes), number);
     for (uint32_t i = 0; i < count; i++) {
-        buffer_append_sized(to, words[i]);
+        at = varint_write_sized(at, words[i]);
     }
-    transaction->words += count;
+    to->size += bytes;
+    transaction->words += count + 1;
     return true;
 }
 

@@ -41,7 +41,8 @@ static inline bool transaction_is_open(const struct conn_info *info)
 void transaction_break(struct conn_info *info);
 /* A WATCH has no version for some key.  The next EXEC answers null, as if the key had changed. */
 void transaction_lose_watch(struct conn_info *info);
-/* Adds words to one of the two buffers; false, and nothing is added, when they are too many. */
+/* Adds a call to one of the two buffers: the number of its words, and then the words.  Returns
+ * false, and adds nothing, when they are too many. */
 MUST_USE bool transaction_add(struct transaction *transaction, struct buffer *to, uint32_t count,
                               const struct slice *words);
 /* Forgets the watched keys. */

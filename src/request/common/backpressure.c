@@ -53,7 +53,7 @@ static enum aof_room room_for(const struct dispatch *dispatch, struct log_need n
 
 bool request_needs_memory(const struct request *request)
 {
-    return (command_effect(request->command, request->argc, request->argv) & COMMAND_DENYOOM) != 0;
+    return (request_effect(request) & COMMAND_DENYOOM) != 0;
 }
 
 /* Redis's sentence, which clients look for, and with max-data which of the two limits to raise. */

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "answer/trace.h"
+#include "base/assert.h"
 #include "command/calls.h"
 #include "replication/consensus.h"
 #include "request/common/dispatch.h"
@@ -19,6 +20,31 @@ static inline bool has_one_key(const struct command *command)
 {
     return command->first_key == 1 && command->last_key == 1 &&
            (command->flags & (COMMAND_MOVABLE_KEYS | COMMAND_KEYSPACE)) == 0;
+}
+
+/* Returns the request's command_effect.  The calls of an EXEC are read for it only once, where the
+ * request is put together or arrives from another node. */
+static inline uint32_t request_effect(const struct request *request)
+{
+    const struct command *command = request->command;
+    if (LIKELY((command->flags & COMMAND_MOVABLE_KEYS) == 0)) {
+        return command->flags;
+    }
+    if (command->id != COMMAND_ID_exec || request->calls_effect == 0) {
+        return command_effect(command, request->argc, request->argv);
+    }
+    ASSERT_SLOW(request->calls_effect == command_effect(command, request->argc, request->argv));
+    return request->calls_effect;
+}
+
+/* Gives the request other arguments, which for an EXEC may be other calls. */
+static inline void request_set_arguments(struct request *request, uint32_t argc,
+                                         const struct slice *argv)
+{
+    request->argc = argc;
+    request->argv = argv;
+    request->calls_effect = 0;
+    request->has_short_replies = false;
 }
 
 /* Stands for a key in conn_order.unlogged_keys. */
@@ -109,8 +135,7 @@ static inline bool request_only_reads(const struct request *request)
 static inline bool request_is_pop(const struct request *request)
 {
     return UNLIKELY((request->command->flags & (COMMAND_POPS | COMMAND_TRANSACTION)) != 0) &&
-           request->origin.node == 0 &&
-           (command_effect(request->command, request->argc, request->argv) & COMMAND_POPS) != 0;
+           request->origin.node == 0 && (request_effect(request) & COMMAND_POPS) != 0;
 }
 
 /* See services/sizes.h. */
@@ -222,8 +247,7 @@ static inline bool shard_is_one_group(const struct shard *shard)
 static inline bool request_may_leave_group(const struct shard *shard, const struct request *request)
 {
     return !shard_is_one_group(shard) && (request->command->flags & COMMAND_MOVABLE_KEYS) != 0 &&
-           (command_effect(request->command, request->argc, request->argv) & COMMAND_OTHER_KEYS) !=
-               0;
+           (request_effect(request) & COMMAND_OTHER_KEYS) != 0;
 }
 
 /* The one partition that the request is about; else its group; SCOPE_NONE: there are several. */

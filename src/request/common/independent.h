@@ -41,7 +41,7 @@ MUST_USE bool independent_note_strayed(struct dispatch *dispatch, const struct r
 static inline bool independent_has_script(const struct request *request)
 {
     return UNLIKELY(request->independent_by != 0) &&
-           (command_effect(request->command, request->argc, request->argv) & COMMAND_SCRIPT) != 0;
+           (request_effect(request) & COMMAND_SCRIPT) != 0;
 }
 
 /* ── connections ─────────────────────────────────────────────────────────────────────────────── */

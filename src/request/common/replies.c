@@ -14,7 +14,7 @@ static bool is_read_of_other(const struct dispatch *dispatch, const struct reque
                                         ? consensus_replica(consensus, request->place.partition)
                                         : consensus_whole(consensus);
     return dispatch->forward != NULL && (replica == NULL || !replica_is_leader(replica)) &&
-           (command_effect(request->command, request->argc, request->argv) & COMMAND_WRITE) == 0;
+           (request_effect(request) & COMMAND_WRITE) == 0;
 }
 
 /* Whether the call reads only the keys that it names, and this node's replicas of them keep up, and
@@ -46,7 +46,10 @@ void replies_reserve(const struct dispatch *dispatch, const struct request *requ
     struct call call = { .command = request->command,
                          .argc = request->argc,
                          .argv = request->argv };
-    struct forecast forecast = forecast_reply(shard, call.command, call.argc, call.argv);
+    bool is_short = call.command->id == COMMAND_ID_exec && request->calls_effect != 0 &&
+                    request->has_short_replies;
+    struct forecast forecast = is_short ? (struct forecast){ .bytes = 0 }
+                                        : forecast_reply(shard, call.command, call.argc, call.argv);
     if (UNLIKELY(conn_is_probing(conn)) && !forecast.is_guess &&
         reads_known_values(shard, conn, &call)) {
         conn_reserve_bounded(conn, forecast.bytes + forecast_small_values(shard, &call));

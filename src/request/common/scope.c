@@ -17,7 +17,7 @@ static bool fits_whole(const struct shard *shard, const struct request *request)
 uint32_t request_scope(const struct shard *shard, const struct request *request)
 {
     const struct command *command = request->command;
-    uint32_t effect = command_effect(command, request->argc, request->argv);
+    uint32_t effect = request_effect(request);
     if ((command->flags & COMMAND_SCRIPT) != 0 && shard_is_one_group(shard)) {
         return group_number(0, shard->keyspace.count);
     }

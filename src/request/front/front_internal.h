@@ -52,13 +52,23 @@ bool busy_takes(struct dispatch *dispatch, struct request *request);
 
 /* ── catalog.c ───────────────────────────────────────────────────────────────────────────────── */
 
+/* False if the request neither is nor holds a data command of search, SCRIPT or FUNCTION.  All of
+ * those use keys that they do not name. */
+static inline bool may_use_catalog(const struct request *request)
+{
+    return UNLIKELY((request->command->flags & (COMMAND_OTHER_KEYS | COMMAND_TRANSACTION)) != 0) &&
+           (request_effect(request) & COMMAND_OTHER_KEYS) != 0;
+}
+
 /* True: it is answered, or runs when the catalog has answered.  Else it is to run now, perhaps with
  * other arguments. */
 bool catalog_takes_any(struct dispatch *dispatch, struct request *request);
-/* The same, quicker for most commands but EXEC. */
+/* The same, quicker for most requests. */
 static inline bool catalog_takes(struct dispatch *dispatch, struct request *request)
 {
-    return UNLIKELY((request->command->flags & COMMAND_NOSCRIPT) != 0) &&
+    uint32_t flags = request->command->flags;
+    return UNLIKELY((flags & COMMAND_NOSCRIPT) != 0) &&
+           ((flags & COMMAND_SCRIPT) != 0 || may_use_catalog(request)) &&
            catalog_takes_any(dispatch, request);
 }
 /* The request goes to front_run again when this asker has been answered. */
@@ -68,7 +78,7 @@ bool catalog_runs_any(struct dispatch *dispatch, struct request *request);
 static inline bool catalog_runs(struct dispatch *dispatch, struct request *request)
 {
     return UNLIKELY((request->command->flags & COMMAND_NOSCRIPT) != 0) &&
-           catalog_runs_any(dispatch, request);
+           may_use_catalog(request) && catalog_runs_any(dispatch, request);
 }
 uint64_t catalog_deadline_ms(const struct dispatch *dispatch);
 void catalog_resume(struct dispatch *dispatch);
@@ -158,8 +168,7 @@ void runs_free(struct front *front);
 bool search_takes_any(struct dispatch *dispatch, struct request *request);
 static inline bool search_takes(struct dispatch *dispatch, struct request *request)
 {
-    return UNLIKELY((request->command->flags & (COMMAND_NOSCRIPT | COMMAND_OTHER_KEYS)) != 0) &&
-           search_takes_any(dispatch, request);
+    return may_use_catalog(request) && search_takes_any(dispatch, request);
 }
 void search_resume(struct dispatch *dispatch);
 uint64_t search_deadline_ms(const struct dispatch *dispatch);

@@ -98,6 +98,7 @@ static uint32_t batch_take(struct dispatch *dispatch, struct conn *conn, struct 
         request->origin_node = parsed.client.size == 0 ? 0 : session_of_client(parsed.client);
         request->origin_seq = parsed.seq;
         request->by_slots = by_slots;
+        request->calls_effect = 0;
         request->since_ms = 0;
         request->is_followed = true;
         request->precedes_overlay = false;

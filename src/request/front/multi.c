@@ -22,7 +22,6 @@
 #include "answer/selecting.h"
 #include "answer/watching.h"
 #include "base/assert.h"
-#include "base/text.h"
 #include "command/calls.h"
 #include "config/config.h"
 #include "network/server/transaction.h"
@@ -98,13 +97,10 @@ static const char *queue_trouble(const struct dispatch *dispatch, const struct r
 static bool keep_call(struct shard *shard, struct transaction *transaction,
                       const struct request *request)
 {
-    char text[TEXT_I64_BYTES_MAX];
-    struct slice count = slice_make(text, text_from_u64(request->argc, text));
     transaction->calls++;
     transaction->has_pop |= (request->command->flags & COMMAND_POPS) != 0;
     io_standby_lend(&shard->standby); /* it may be half a gigabyte */
-    bool fits = transaction_add(transaction, &transaction->queue, 1, &count) &&
-                transaction_add(transaction, &transaction->queue, request->argc, request->argv);
+    bool fits = transaction_add(transaction, &transaction->queue, request->argc, request->argv);
     io_standby_take_back(&shard->standby);
     return fits;
 }
@@ -151,8 +147,12 @@ static void queue(struct dispatch *dispatch, struct request *request)
 struct exec {
     struct words words;
     struct selecting *selecting; /* owned; NULL: none has run on this node */
-    /* These are the flags of all calls that go to the leader. */
-    uint32_t flags;
+    /* This is the exec_effect of the words so far. */
+    uint32_t effect;
+    /* A call has not passed call_is_sound, or is an answer of this node. */
+    bool needs_check;
+    /* A call's reply may be long. */
+    bool needs_forecast;
 };
 
 /* Runs what looks at this node, now. */
@@ -187,10 +187,9 @@ static bool add_call(struct dispatch *dispatch, const struct request *request,
                      const struct call *call, struct exec *exec)
 {
     const struct command *command = call->command;
-    bool is_condition = command != NULL && command->id == COMMAND_ID_watch;
     uint32_t effect = command == NULL ? 0 : command_effect(command, call->argc, call->argv);
     /* Only nodes add known replies.  Here one has no command, and is refused. */
-    bool is_data = is_condition || (effect & (COMMAND_READ | COMMAND_WRITE)) != 0;
+    bool is_data = (effect & (COMMAND_READ | COMMAND_WRITE)) != 0;
     if (!is_data) {
         if (command == NULL || !may_stand_inside(command, call->argc, call->argv) ||
             command_check(command, call->argc, call->argv) != COMMAND_FITS ||
@@ -199,6 +198,7 @@ static bool add_call(struct dispatch *dispatch, const struct request *request,
         }
         exec->selecting = exec->selecting != NULL ? exec->selecting : selecting_new(request->conn);
         add_answer(dispatch, request, call, &exec->words);
+        exec->needs_check = true;
         return true;
     }
     if (command_lacks_value(command, call->argc)) {
@@ -208,11 +208,11 @@ static bool add_call(struct dispatch *dispatch, const struct request *request,
     if (audit_may_cover(command)) {
         audit_request(dispatch->host, request->conn, call, "multi");
     }
-    exec->flags |= command->flags;
+    exec->effect |= call_effect(call);
+    exec->needs_forecast |= forecast_is_needed(command, call->argc);
+    exec->needs_check |= !call_is_sound(call);
     words_add_number(&exec->words, call->argc);
-    for (uint32_t i = 0; i < call->argc; i++) {
-        words_add(&exec->words, call->argv[i]);
-    }
+    words_add_all(&exec->words, call->argc, call->argv);
     return true;
 }
 
@@ -238,8 +238,7 @@ static void exec_send(struct dispatch *dispatch, struct request *whole, const st
         selecting_drop(selecting);
     }
     bool is_busy = UNLIKELY(dispatch->front->busy.number != 0) && busy_takes(dispatch, whole);
-    bool may_use_catalog = (exec->flags & COMMAND_NOSCRIPT) != 0;
-    if (!is_busy && !(may_use_catalog && catalog_takes_any(dispatch, whole))) {
+    if (!is_busy && !catalog_takes(dispatch, whole)) {
         front_run(dispatch, whole);
     }
 }
@@ -266,8 +265,10 @@ static void exec_run(struct dispatch *dispatch, struct request *request, uint32_
     struct request whole = *request;
     whole.argc = exec.words.argc;
     whole.argv = exec.words.argv;
+    whole.calls_effect = exec.effect;
+    whole.has_short_replies = !exec.needs_forecast;
     whole.wire_bytes = exec.words.bytes > whole.wire_bytes ? exec.words.bytes : whole.wire_bytes;
-    if (trouble == NULL &&
+    if (trouble == NULL && exec.needs_check &&
         command_check(request->command, whole.argc, whole.argv) != COMMAND_FITS) {
         trouble = "EXECABORT Transaction discarded because of wrong arguments.";
     }

@@ -126,8 +126,7 @@ static void task_run(struct search_task *task, uint32_t argc, const struct slice
     struct request request = *task->request;
     request.asker = asker;
     request.command = command_resolve(argc, argv);
-    request.argc = argc;
-    request.argv = argv;
+    request_set_arguments(&request, argc, argv);
     request.wire_bytes = command_encode_max(argc, argv);
     if (!catalog_runs(task->dispatch, &request)) {
         dispatch_run(task->dispatch, &request);

@@ -22,7 +22,7 @@ struct reach {
 
 static struct reach reach_after_split(const struct shard *shard, const struct request *request)
 {
-    if ((command_effect(request->command, request->argc, request->argv) & COMMAND_KEYSPACE) != 0) {
+    if ((request_effect(request) & COMMAND_KEYSPACE) != 0) {
         return (struct reach){ .group = ALL_GROUPS };
     }
     uint32_t width = shard_is_one_group(shard) ? shard->keyspace.count / GROUPS_DEMAND_LEAST
@@ -67,8 +67,7 @@ static void judge(struct spanning *spanning, const struct dispatch *dispatch,
     bool is_wide = reach->group >= SEVERAL_GROUPS;
     bool is_atomic = is_wide && request->command->spread != SPREAD_SPLIT;
     bool is_ordered =
-        dispatch->config->ordered_pipelines ||
-        (command_effect(request->command, request->argc, request->argv) & COMMAND_SCRIPT) != 0;
+        dispatch->config->ordered_pipelines || (request_effect(request) & COMMAND_SCRIPT) != 0;
     bool spans =
         (is_wide || (is_ordered && follows_other_group(spanning, request, reach->group))) &&
         (is_atomic || independence_of(dispatch, request) != INDEPENDENCE_FULL);

@@ -37,11 +37,6 @@ static void refused_set(struct asking_link *link, uint32_t group, bool on)
     *word = on ? *word | bit : *word & ~bit;
 }
 
-static bool writes(const struct command *command, const struct forward_wire_call *call)
-{
-    return (command_effect(command, call->argc, call->argv) & COMMAND_WRITE) != 0;
-}
-
 static bool is_logged_read(const struct forward_wire_request *request,
                            const struct command *command, const struct forward_wire_call *call)
 {
@@ -55,7 +50,8 @@ static bool is_logged_read(const struct forward_wire_request *request,
 
 /* What is wrong with the call for us; NULL: nothing.  The sender may be of another version. */
 static const char *call_trouble(const struct forward_wire_request *request,
-                                const struct command *command, const struct forward_wire_call *call)
+                                const struct command *command, const struct forward_wire_call *call,
+                                uint32_t effect)
 {
     if (command == NULL) {
         return "-ERR the partition's leader runs another version, without this command; upgrade "
@@ -69,7 +65,7 @@ static const char *call_trouble(const struct forward_wire_request *request,
     if (command_check(command, call->argc, call->argv) != COMMAND_FITS ||
         (UNLIKELY(call->bytes > VALUE_BYTES_MAX) &&
          sizes_trouble(command, call->argc, call->argv, VERSION_NEWEST) != NULL) ||
-        (!is_for_cluster && request->is_write != writes(command, call) &&
+        (!is_for_cluster && request->is_write != ((effect & COMMAND_WRITE) != 0) &&
          !is_logged_read(request, command, call))) {
         return "-ERR the partition's leader runs another version of this command; finish the "
                "upgrade\r\n";
@@ -83,7 +79,8 @@ static bool request_run(struct forward *forward, uint64_t link,
                         const struct forward_wire_call *call)
 {
     const struct command *command = command_resolve(call->argc, call->argv);
-    const char *trouble = call_trouble(request, command, call);
+    uint32_t effect = command != NULL ? command_effect(command, call->argc, call->argv) : 0;
+    const char *trouble = call_trouble(request, command, call, effect);
     if (trouble != NULL) {
         forward_answer(forward, link, request->id, slice_from(trouble), 0, 0);
         return true;
@@ -97,6 +94,7 @@ static bool request_run(struct forward *forward, uint64_t link,
         .command = command,
         .argc = call->argc,
         .argv = call->argv,
+        .calls_effect = effect,
         .wire_bytes = call->bytes,
         .spool = call->spool,
         .is_write = request->is_write,

@@ -58,8 +58,8 @@ static ALWAYS_INLINE void run_read(struct dispatch *dispatch, struct request *re
         return;
     }
     if (UNLIKELY(command->id == COMMAND_ID_exec)) {
-        request->argc = ctx.argc;
-        request->argv = ctx.argv;
+        request_set_arguments(request, ctx.argc, ctx.argv);
+        request->calls_effect = request_effect(request); /* Wrong calls have become replies. */
     }
     request->consistency = ctx.consistency;
     if (LIKELY(plan_reads_at_once(dispatch, request))) {
@@ -72,10 +72,8 @@ static ALWAYS_INLINE void run_read(struct dispatch *dispatch, struct request *re
 void dispatch_run(struct dispatch *dispatch, struct request *request)
 {
     const struct command *command = request->command;
-    bool is_plain_data = (command->flags & (COMMAND_READ | COMMAND_WRITE)) != 0 &&
-                         (command->flags & COMMAND_TRANSACTION) == 0;
-    uint32_t effect = LIKELY(is_plain_data) ? command->flags
-                                            : command_effect(command, request->argc, request->argv);
+    uint32_t effect =
+        LIKELY(command->id != COMMAND_ID_exec) ? command->flags : request_effect(request);
     if ((effect & COMMAND_WRITE) != 0) {
         route_reserving(dispatch, request, route_write);
     } else if ((effect & COMMAND_READ) != 0 || command->id == COMMAND_ID_exec) {

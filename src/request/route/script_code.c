@@ -178,7 +178,7 @@ static bool code_find(struct dispatch *dispatch, const struct request *request,
 static void argv_take(struct request *request, const struct slice *argv)
 {
     if (argv != NULL) {
-        request->argv = argv;
+        request_set_arguments(request, request->argc, argv);
         request->wire_bytes = command_encode_max(request->argc, argv);
     }
 }
@@ -368,5 +368,7 @@ void catalog_attach_own(struct dispatch *dispatch, struct request *request)
         }
     }
     bool fits = to.argv != NULL && command_encode_max(request->argc, to.argv) <= VALUE_BYTES_MAX;
-    request->argv = fits && seals_broken == broken ? to.argv : request->argv;
+    if (fits && seals_broken == broken) {
+        request_set_arguments(request, request->argc, to.argv);
+    }
 }

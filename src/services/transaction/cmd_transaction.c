@@ -15,7 +15,6 @@
 #include "base/endian.h"
 #include "base/mutant.h"
 #include "base/text.h"
-#include "base/varint.h"
 #include "command/calls.h"
 #include "db/effect.h"
 #include "db/overlay/remote.h"
@@ -106,6 +105,17 @@ static struct command_ctx call_ctx(const struct command_ctx *ctx, const struct c
     };
 }
 
+/* A write looks at its key several times, and would hash it each time. */
+static void place_first_key(struct command_ctx *ctx)
+{
+    if (ctx->command->first_key == 1 && ctx->argc > 1 && ctx->effects != NULL &&
+        remote_of(ctx) == NULL) {
+        ctx->first_key_partition = keyspace_partition(ctx->keyspace, ctx->argv[1]);
+        ctx->first_key_hash = keyspace_hash(ctx->keyspace, ctx->argv[1]);
+        ctx->has_first_key_hash = true;
+    }
+}
+
 /* `seeds` are those of a bundle, whose calls draw what they would draw in their own requests. */
 static void call_run(struct command_ctx *ctx, const struct call *call, uint32_t number,
                      const struct catalog_calls *others, struct slice seeds)
@@ -124,6 +134,7 @@ static void call_run(struct command_ctx *ctx, const struct call *call, uint32_t 
     }
     struct command_ctx inner = call_ctx(ctx, call, number);
     inner.other_calls = others;
+    place_first_key(&inner);
     if (UNLIKELY(seeds.size > 0) && seeds.size >= number * sizeof(uint64_t) &&
         !MUTANT(MUT_BUNDLE_DRAWS)) {
         inner.seed = load_u64(seeds.data + (number - 1) * sizeof(uint64_t));
@@ -335,18 +346,11 @@ void exec_command(struct command_ctx *ctx)
 
 /* ── preparing ───────────────────────────────────────────────────────────────────────────────── */
 
-static void add_name(struct words *words, const struct command *command)
-{
-    char name[1 + VARINT_BYTES_MAX] = { 0 };
-    char *end = varint_write(name + 1, command_container(command)->opcode);
-    words_add_copy(words, slice_make(name, (size_t)(end - name)));
-}
-
 /* What a call's own prepare made of it: it may lie in that call's context, which ends. */
 static void add_prepared(struct words *words, const struct command_ctx *inner)
 {
     words_add_number(words, inner->argc);
-    add_name(words, inner->command);
+    words_add_opcode(words, command_container(inner->command)->opcode);
     for (uint32_t i = 1; i < inner->argc; i++) {
         if (inner->argv[i].data == inner->prepared.text) {
             words_add_copy(words, inner->argv[i]);
@@ -360,10 +364,8 @@ static void prepare_call(struct command_ctx *ctx, const struct call *call, struc
 {
     if (!command_needs_prepare(call->command, call->argc)) {
         words_add_number(words, call->argc);
-        add_name(words, call->command);
-        for (uint32_t i = 1; i < call->argc; i++) {
-            words_add(words, call->argv[i]);
-        }
+        words_add_opcode(words, command_container(call->command)->opcode);
+        words_add_all(words, call->argc - 1, call->argv + 1);
         return;
     }
     struct buffer said = { 0 };
@@ -390,9 +392,7 @@ int exec_prepare(struct command_ctx *ctx)
             prepare_call(ctx, &call, &words);
             continue;
         }
-        for (uint32_t i = at - call.argc - 1; i < at; i++) {
-            words_add(&words, ctx->argv[i]);
-        }
+        words_add_all(&words, call.argc + 1, call.argv - 1);
     }
     bool outgrows_entry =
         words.bytes > VALUE_BYTES_MAX &&

@@ -36,8 +36,7 @@ static ALWAYS_INLINE bool leader_needs_overlay(const struct shard *shard,
     }
     /* Nothing else keeps it from looking at the keys of other groups, or at ordered ones. */
     return (group_width(request->scope) < shard->keyspace.count || request->independent_by != 0) &&
-           (command_effect(request->command, request->argc, request->argv) & COMMAND_OTHER_KEYS) !=
-               0;
+           (request_effect(request) & COMMAND_OTHER_KEYS) != 0;
 }
 
 /* Runs what needs no overlay.  With OUTCOME_REPLAN it has set request->may_not_fit, and the request

@@ -339,6 +339,7 @@ static bool may_speculate(struct shard *shard, const struct replica *replica,
                           const struct request *request)
 {
     return request->wire_bytes <= SPECULATED_BYTES_MAX && !request->may_not_fit &&
+           (request_effect(request) & COMMAND_KEYSPACE) == 0 &&
            speculation_admits(shard, replica, &request->origin, request->command, request->argc,
                               request->argv);
 }
