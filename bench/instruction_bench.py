@@ -5,6 +5,9 @@ Both servers sync every write.  The kernel's instructions are not counted.  `mix
 compare.py at the leader of three nodes, beside a primary with two replicas.  The other loads run on
 one node, with several clients that each wait for their replies.
 
+With --at-follower every load goes to a follower of three nodes.  The figure is then the sum of that
+follower and the leader, beside the sum of the primary and one replica.
+
 callgrind slows a server about fifty times, so work that is done by the clock would count fifty
 times too much.  It is therefore made rare, or left out.
 """
@@ -70,15 +73,17 @@ def restart_counted(server: servers.Server, directory: str) -> None:
     server.start()
 
 
-def count_of(server: servers.Server, load: Callable[[servers.Server], None], directory: str,
-             kept: str) -> float:
+def count_of(counted: compare.System, load: Callable[[], None], directory: str, kept: str) -> float:
     for order in "--zero", "--dump":
-        load(server)
-        subprocess.run(["callgrind_control", order, str(server.process.pid)], check=True,
-                       capture_output=True)
-    dump, = pathlib.Path(directory).glob(f"{server.process.pid}.*")
-    total = int(re.findall(r"(?m)^(?:summary|totals): ([0-9]+)", dump.read_text())[0])
-    shutil.move(dump, kept)
+        load()
+        for server in counted:
+            subprocess.run(["callgrind_control", order, str(server.process.pid)], check=True,
+                           capture_output=True)
+    total = 0
+    for at, server in enumerate(counted):
+        dump, = pathlib.Path(directory).glob(f"{server.process.pid}.*")
+        total += int(re.findall(r"(?m)^(?:summary|totals): ([0-9]+)", dump.read_text())[0])
+        shutil.move(dump, f"{kept}.{server.name}{'.follower' * at}")
     return total / OPERATIONS
 
 
@@ -90,12 +95,12 @@ def lone_nodes(run: compare.Run) -> list[compare.System]:
     return systems
 
 
-def three_nodes(run: compare.Run) -> list[compare.System]:
+def three_nodes(run: compare.Run, counted: int) -> list[compare.System]:
     ours = cluster_bench.minidb_cluster(run.place(), "--io-threads", "1", "--election-timeout-ms",
                                         "5000", strong_reads="readindex")
     theirs = compare.replicated(run, VALKEY, "always")
     ours.reverse()
-    for server in ours[0], theirs[0]:
+    for server in ours[:counted] + theirs[:counted]:
         restart_counted(server, run.directory)
 
     def leads() -> bool:
@@ -110,6 +115,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--only", nargs="+", choices=[*LOADS, "mixed"], default=[*LOADS, "mixed"])
     parser.add_argument("--clients", type=int, choices=(1, 10, 50), default=10)
+    parser.add_argument("--at-follower", action="store_true")
     parser.add_argument("--keep", metavar="DIR", help="keeps the files for callgrind_annotate")
     options = parser.parse_args()
     if missing := [one for one in ("valgrind", VALKEY, servers.MINIDB) if not shutil.which(one)]:
@@ -117,15 +123,19 @@ def main() -> None:
     print("| load | minidb | Valkey | ratio |\n|---|---|---|---|")
     with tempfile.TemporaryDirectory(prefix="minidb-bench-") as directory:
         os.makedirs(kept := options.keep or directory, exist_ok=True)
-        for start, names in (lone_nodes, [*LOADS]), (three_nodes, ["mixed"]):
-            names = [name for name in names if name in options.only]
+        counted = 2 if options.at_follower else 1
+        alone = [] if options.at_follower else [name for name in LOADS if name in options.only]
+        clustered = [name for name in options.only if name not in alone]
+        for start, names in ((lone_nodes, alone),
+                             (functools.partial(three_nodes, counted=counted), clustered)):
             systems = start(compare.Run([VALKEY], directory, 0, 1, 1)) if names else []
             for name in names:
                 load: Callable[[servers.Server], None] = send_mixed
                 if name in LOADS:
                     load = functools.partial(send, name, options.clients)
-                ours, theirs = (count_of(server, load, directory, f"{kept}/{name}.{server.name}")
-                                for server, *_ in systems)
+                ours, theirs = (count_of(system[:counted], functools.partial(load, system[asked]),
+                                         directory, f"{kept}/{name}")
+                                for system, asked in zip(systems, (counted - 1, 0)))
                 print(f"| {name} | {ours:,.0f} | {theirs:,.0f} | {ours / theirs:.2f} |", flush=True)
             compare.end(systems)
 
