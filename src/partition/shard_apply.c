@@ -834,9 +834,11 @@ static bool fetch_named_keys(const struct keyspace *keyspace, const struct entry
     return keys > 0;
 }
 
-/* The keys that a COMMIT writes are known only from its prepared record. */
-static void fetch_effects(const struct shard *shard, uint32_t count)
+/* The keys that a COMMIT writes are known only from its prepared record.  Returns false if a body
+ * begins with no key.  It may then stand for any amount of work, as the last of many pieces does. */
+static bool fetch_effects(const struct shard *shard, uint32_t count)
 {
+    bool are_all_named = true;
     const struct kv *keyless[PIPELINE_BATCH];
     struct slice bodies[PIPELINE_BATCH];
     uint32_t keyless_count = 0;
@@ -850,8 +852,9 @@ static void fetch_effects(const struct shard *shard, uint32_t count)
         const struct kv *kv = shard->keyspace.partitions[entry->group];
         prefetch(&shard->groups[entry->group], sizeof(struct group));
         kv_prefetch_sums(kv, /* hash= */ 0); /* also an answer alone sets its time */
-        if (!fetch_named_keys(&shard->keyspace, entry, &fetch) &&
-            shard->keyspace.may_have_prepared) {
+        bool is_named = fetch_named_keys(&shard->keyspace, entry, &fetch);
+        are_all_named &= is_named;
+        if (!is_named && shard->keyspace.may_have_prepared) {
             bodies[keyless_count] = entry->body;
             keyless[keyless_count++] = kv;
         }
@@ -866,6 +869,7 @@ static void fetch_effects(const struct shard *shard, uint32_t count)
         }
     }
     fetch_run(&fetch);
+    return are_all_named;
 }
 
 static ALWAYS_INLINE void apply_staged(struct shard *shard, uint32_t count,
@@ -889,16 +893,15 @@ static ALWAYS_INLINE void apply_staged(struct shard *shard, uint32_t count,
         }
     }
     fetch_run(&fetch);
-    if (effects_bytes > 0) {
-        fetch_effects(shard, count);
-    }
+    bool has_large_effects =
+        effects_bytes > 0 && (!fetch_effects(shard, count) || effects_bytes > QUICK_EFFECTS_BYTES);
     for (uint32_t i = 0; i < count; i++) {
         apply_one(shard, &shard->apply.stage[i]);
     }
     uint64_t took_ns =
         meter_without_holds(shard->meter, held_ns, io_clock_ns(shard->io) - start_ns);
-    if (UNLIKELY(took_ns >= METER_HOLD_NS) && effects_bytes > QUICK_EFFECTS_BYTES) {
-        /* The effects of a script are large, and the commands beside them are not to blame. */
+    if (UNLIKELY(took_ns >= METER_HOLD_NS) && has_large_effects) {
+        /* The commands beside the effects are not to blame. */
         shard->meter->held_ns += took_ns;
         took_ns = METER_HOLD_NS - 1;
     }
