@@ -134,15 +134,17 @@ TEST(each_leader_hears_of_every_kind_of_read)
 
 TEST(a_read_of_all_replicas_is_one_use)
 {
-    struct several nodes = cache_new("allkeys-lfu", "1", "0.8");
-    CHECK(begins(ASK(nodes.leader, "MSET", "strong", "v", "all", "v"), "+OK"));
-    wait_ms(&nodes, 100);
-    CHECK(begins(ASK(nodes.first, "GET", "strong"), "$1\r\nv"));
-    CHECK(begins(ASK(nodes.first, "GET", "all", "ALL"), "$1\r\nv"));
-    wait_ms(&nodes, 100);
-    int64_t once = number_of(ASK(nodes.leader, "OBJECT", "FREQ", "strong"));
-    CHECK_EQ(number_of(ASK(nodes.leader, "OBJECT", "FREQ", "all")), once);
-    several_free(&nodes);
+    for (uint32_t is_old = 0; is_old < 2; is_old++) {
+        struct several nodes = cache_new("allkeys-lfu", "1", is_old ? "0.7" : "0.8");
+        CHECK(begins(ASK(nodes.leader, "MSET", "strong", "v", "all", "v"), "+OK"));
+        wait_ms(&nodes, 100);
+        CHECK(begins(ASK(nodes.first, "GET", "strong"), "$1\r\nv"));
+        CHECK(begins(ASK(nodes.first, "GET", "all", "ALL"), "$1\r\nv"));
+        wait_ms(&nodes, 100);
+        int64_t once = number_of(ASK(nodes.leader, "OBJECT", "FREQ", "strong"));
+        CHECK_EQ(number_of(ASK(nodes.leader, "OBJECT", "FREQ", "all")), once);
+        several_free(&nodes);
+    }
 }
 
 TEST(a_follower_that_is_cut_off_drops_its_reports)

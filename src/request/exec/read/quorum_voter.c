@@ -10,6 +10,7 @@
 #include "base/limits.h"
 #include "base/mutant.h"
 #include "partition/locks.h"
+#include "partition/memory/use_reports.h"
 #include "partition/settled.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
@@ -59,8 +60,10 @@ static void value_put(struct quorum *quorum, const struct quorum_question *quest
     struct command_stats_delta ignored = { 0 };
     struct quorum_value value = { .version = QUORUM_NOT_READ };
     if (replica != NULL && is_read_of(shard, command, call, question->group)) {
+        /* The asker counts the use, unless it needs this reply or cannot report to the leader. */
+        bool is_use = question->wants_replies || use_reports_are_lacking(shard);
         value = quorum_value_of(shard, question->group, command, call->argc, call->argv, moment,
-                                /* is_use= */ question->wants_replies, &ignored, &quorum->captured);
+                                is_use, &ignored, &quorum->captured);
     }
     size_t reply = 0;
     if (question->wants_replies && value.reply.size > 0) {
