@@ -456,7 +456,7 @@ SKIPPED = {
         consistency delex digest function|show getv increx leader nodes once ratelimit readcopy
         readout rebalance redeliver repair replicas ring route script|cache script|resume
         script|revision script|suspend script|touch scrub setv shards slowlog|parts snapshot stats
-        topkeys verify xackdel xcfgset xdelex xnack""",
+        topclients topkeys verify xackdel xcfgset xdelex xnack""",
     "a standalone Valkey refuses them": "cluster|* sentinel|* asking readonly readwrite",
     "they need another server": "failover migrate psync replconf replicaof slaveof sync",
     "they end the connection, or take it over": "monitor quit shutdown",

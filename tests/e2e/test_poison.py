@@ -93,17 +93,6 @@ class OneGroup(Case):
             self.assertIn("event=poison_request", follower.log())
             self.assertIn("event=crashed", leader.log())
 
-    def test_a_search_that_another_node_runs(self):
-        leader, (follower, _) = self.arm("k")
-        self.assertEqual(leader.command("FT.CREATE", "i", "SCHEMA", "t", "TEXT"), "OK")
-        self.assertEqual(leader.command("FT.SEARCH", "i", "other"), [0])
-        # A leader that evicts by use answers all reads.
-        self.assertEqual(leader.command("CONFIG", "SET", "maxmemory-policy", "allkeys-lru"), "OK")
-        harness.await_true("the leader has built the index", lambda: (
-            info := leader.command("FT.INFO", "i"))[info.index("indexing") + 1] == 0)
-        self.assert_lost(follower.command("FT.SEARCH", "i", WORD, timeout_s=60))
-        self.assert_only_ended(leader)
-
     def test_a_read_that_the_leader_runs(self):
         leader, (follower, _) = self.arm("k")
         with cluster.Connection(follower, 60) as connection:
@@ -151,6 +140,24 @@ class OneGroup(Case):
         for word in ("", "two words", "x" * 48):
             self.assertRegex(node.command("FAULT", "CRASH", word), "^ERR CRASH takes a word")
         self.assertIn(WORD, node.command("FAULT", "LIST")[0])
+
+
+class ReadsAtTheLeader(Case):
+    @classmethod
+    def setUpClass(cls):
+        cls.nodes = cls.enterClassContext(
+            cluster.Quick(3, *OPTIONS, "--initial-cluster-version", "0.7"))
+
+    def test_a_search_that_another_node_runs(self):
+        leader, (follower, _) = self.arm("k")
+        self.assertEqual(leader.command("FT.CREATE", "i", "SCHEMA", "t", "TEXT"), "OK")
+        self.assertEqual(leader.command("FT.SEARCH", "i", "other"), [0])
+        # At this version, a leader that evicts by use answers all reads.
+        self.assertEqual(leader.command("CONFIG", "SET", "maxmemory-policy", "allkeys-lru"), "OK")
+        harness.await_true("the leader has built the index", lambda: (
+            info := leader.command("FT.INFO", "i"))[info.index("indexing") + 1] == 0)
+        self.assert_lost(follower.command("FT.SEARCH", "i", WORD, timeout_s=60))
+        self.assert_only_ended(leader)
 
 
 class SeveralGroups(Case):

@@ -19,8 +19,8 @@ class ReadLeases(unittest.TestCase):
             leader = nodes.leader_of("k")
             follower = next(node for node in nodes.nodes if node is not leader)
             with cluster.Connection(follower, timeout_s=30) as reader:
-                harness.await_true("a lease confirms a read",
-                                   lambda: reader.command("GET", "k") == "old" and leased(follower))
+                harness.await_true("a lease confirms a read", lambda: (
+                    reader.command("GET", "k") == "old" and leased(follower) > 0))
                 follower.signal(signal.SIGSTOP)
                 try:
                     cluster.ask_until_node(leader, "SET", "k", "new")

@@ -107,7 +107,7 @@ static int64_t runs_before(const char *last_request)
     sim_world_options(machine->world)->segment_bytes_max = UINT32_MAX;
     fill(machine, "ZADD za", /* has_scores= */ true);
     struct buffer text = { 0 };
-    for (char name = 'a'; name <= 'm'; name++) {
+    for (int name = 'a'; name <= 'm'; name++) {
         buffer_printf(&text, "ZUNIONSTORE %c 1 za\r\n", name);
     }
     buffer_printf(&text, "%s\r\n%c", last_request, 0);
