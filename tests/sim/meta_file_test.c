@@ -174,6 +174,7 @@ TEST(a_list_that_only_the_log_had_is_written_after_the_start)
 {
     struct many *many = many_new(3, 3, small);
     struct machine *full = connected(many->machines[2]);
+    many_wait(many, 3000); /* A node that was still being filled would write the file anyway. */
     CHECK(begins(ASK(full, "FAULT", "DISK", "FULL"), "+OK"));
     CHECK(begins(ASK(connected(many->machines[0]), "ACL", "SETUSER", "annabel"), "+OK"));
     many_wait(many, 3000);

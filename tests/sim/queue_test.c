@@ -279,7 +279,7 @@ TEST(a_worker_that_polls_misses_no_job)
 TEST(nor_does_one_that_polls_with_a_script)
 {
     thresholds.script_rest_calls = 0;
-    for (uint64_t seed = 2; seed <= SEEDS; seed++) {
+    for (uint64_t seed = 2; seed <= 2 * SEEDS + 2; seed++) {
         live(seed, SEVERAL_MAX - 1, POLLS_BY_SCRIPT);
     }
 }

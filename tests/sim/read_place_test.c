@@ -120,26 +120,35 @@ TEST(a_handover_causes_no_error)
     }
 }
 
+static void split_under(const struct pair *pair, uint32_t seed)
+{
+    struct several nodes = four(seed, "1");
+    struct machine *asked = seed % 2 == 0 ? nodes.second : nodes.outsider;
+    forbid_relays(&nodes); /* a link that changes its way loses its answers */
+    send_text(nodes.first, "CONFIG SET CLUSTER groups 4\r\n");
+    for (uint32_t turn = 0; turn < 500 && asked->minidb->shard.consensus->count == 2; turn++) {
+        send_unheard(&nodes, asked, pair->requests, 80);
+        size_t due = strlen(pair->read) + strlen(pair->write);
+        for (uint32_t ms = 0; ms < 2000 && asked->answer.size < due; ms++) {
+            wait_ms(&nodes, 1);
+            (void)sim_client_recv(asked->client, &asked->answer);
+        }
+        buffer_append_byte(&asked->answer, '\0');
+        CHECK(is_answered(asked->answer.data, pair->read, pair->write));
+    }
+    CHECK_EQ(asked->minidb->shard.consensus->count, 4 + 1);
+    several_free(&nodes);
+}
+
 TEST(nor_does_a_split)
 {
     for (uint32_t i = 0; i < 2 * ARRAY_COUNT(pairs); i++) {
         const struct pair *pair = &pairs[i / 2];
-        struct several nodes = four(i, "1");
-        struct machine *asked = i % 2 == 0 ? nodes.second : nodes.outsider;
-        forbid_relays(&nodes); /* a link that changes its way loses its answers */
-        send_text(nodes.first, "CONFIG SET CLUSTER groups 4\r\n");
-        for (uint32_t turn = 0; turn < 500 && asked->minidb->shard.consensus->count == 2; turn++) {
-            send_unheard(&nodes, asked, pair->requests, 80);
-            size_t due = strlen(pair->read) + strlen(pair->write);
-            for (uint32_t ms = 0; ms < 2000 && asked->answer.size < due; ms++) {
-                wait_ms(&nodes, 1);
-                (void)sim_client_recv(asked->client, &asked->answer);
-            }
-            buffer_append_byte(&asked->answer, '\0');
-            CHECK(is_answered(asked->answer.data, pair->read, pair->write));
+        /* Only in some runs does the split overtake the answer, which a flush has to await. */
+        uint32_t runs = strstr(pair->requests, "FLUSHDB") != NULL ? 8 : 1;
+        for (uint32_t run = 0; run < runs; run++) {
+            split_under(pair, i + 2 * run);
         }
-        CHECK_EQ(asked->minidb->shard.consensus->count, 4 + 1);
-        several_free(&nodes);
     }
 }
 
@@ -147,7 +156,7 @@ TEST(nor_does_a_split)
  * attached, but must not run again. */
 TEST(a_read_awaits_its_former_leader_through_a_split)
 {
-    for (uint32_t seed = 0; seed < 3; seed++) {
+    for (uint32_t seed = 0; seed < 10; seed++) {
         struct several nodes = four(seed, "1");
         struct machine *asked = nodes.second;
         forbid_relays(&nodes);

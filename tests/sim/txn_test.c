@@ -793,6 +793,7 @@ TEST(a_script_that_is_loaded_behind_a_transaction_is_found_by_the_next_request)
 TEST(requests_that_fail_do_not_take_the_others_of_their_batch_along)
 {
     struct scene scene = scene_new(54);
+    sim_world_options(scene.nodes.world)->segment_bytes_max = UINT32_MAX; /* They share a batch. */
     char other[16], line[200];
     key_find(scene.witness, scene.coordinator, other);
     damage(scene.part, scene.p);
