@@ -835,7 +835,7 @@ static bool fetch_named_keys(const struct keyspace *keyspace, const struct entry
 }
 
 /* The keys that a COMMIT writes are known only from its prepared record.  Returns false if a body
- * begins with no key.  It may then stand for any amount of work, as the last of many pieces does. */
+ * begins with no key.  It may then stand for much work, as the last of many pieces does. */
 static bool fetch_effects(const struct shard *shard, uint32_t count)
 {
     bool are_all_named = true;
