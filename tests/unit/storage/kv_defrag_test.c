@@ -357,7 +357,7 @@ TEST(what_a_reply_is_reading_moves_afterwards)
     CHECK(mover.held > mover.seen / 4 || !can_move());
     scribble();
     for (uint64_t rank = 0; rank < count; rank++) {
-        struct tree_item wanted;
+        struct tree_item wanted = { 0 };
         CHECK(tree_next(&walk, &item) && tree_at(&value_at(kv, 0)->ranked, rank, &wanted));
         CHECK(item.key.data == wanted.key.data);
     }
