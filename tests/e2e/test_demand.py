@@ -144,8 +144,8 @@ class Splitting(harness.TestCase):
                 client.pipeline([("GET", "a"), ("GET", "b")])
                 client.call("MGET", "{a}1", f"{{a}}{i}")
             await_true("n4 has heard", lambda: 30 <= info(nodes[3], "split_spanning_percent") <= 70)
-            for i in range(36):
-                self.assertEqual(client.call("SET", i, b"x" * (MIB - 200)), b"OK")
+            for i in range(36):     # Each value takes 1 MiB of memory, and 32 split the cluster.
+                self.assertEqual(client.call("SET", i, b"x" * 1_000_000), b"OK")
                 if i == 25:
                     await_event(nodes[3], r"split_near .* spanning_percent=[3-6]\d ")
                     self.assertEqual(info(nodes[3], "groups"), 1)
