@@ -126,9 +126,9 @@ def main() -> None:
         counted = 2 if options.at_follower else 1
         alone = [] if options.at_follower else [name for name in LOADS if name in options.only]
         clustered = [name for name in options.only if name not in alone]
-        for start, names in ((lone_nodes, alone),
-                             (functools.partial(three_nodes, counted=counted), clustered)):
-            systems = start(compare.Run([VALKEY], directory, 0, 1, 1)) if names else []
+        for names in filter(None, (alone, clustered)):
+            run = compare.Run([VALKEY], directory, 0, 1, 1)
+            systems = lone_nodes(run) if names is alone else three_nodes(run, counted)
             for name in names:
                 load: Callable[[servers.Server], None] = send_mixed
                 if name in LOADS:
