@@ -6,8 +6,9 @@
  *   read     now, against what has been applied
  *   apply    a write: `prepare` checked it and made it deterministic, the log took it, and now it
  *            runs on every replica with the entry's time, seed and index
- *   effects  a conditional write over several partitions (RENAME a b): it runs once, on the leader,
- *            while no write is under way; its puts and deletes are collected and logged instead
+ *   effects  a script, or a conditional write over several partitions (RENAME a b): it runs on one
+ *            node, over an overlay that shows all earlier writes; its puts and deletes are
+ *            collected and logged instead.  A run may be thrown away and repeated before that.
  *
  * To make that true, data commands touch the keyspace only through the db_ functions below.
  */

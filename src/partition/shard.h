@@ -1,9 +1,9 @@
 /*
  * shard.h — one data thread's partitions: propose -> log -> apply.
  *
- * Every write takes one path: it is encoded once as a log entry (shard_propose.c), it goes to the
- * AOF in this iteration's batch, and when it is committed it is applied to its partition, and only
- * then answered.  Who commits depends on how many there are:
+ * Whatever changes data is a log entry, which holds a command or the effects of one.  It is encoded
+ * once (shard_propose.c), and goes to the AOF in this iteration's batch.  When it is committed it
+ * is applied to its partition, and only then answered.  Who commits depends on the number of nodes:
  *
  *   a lone node    is one group with a quorum of one: what the AOF hands back as durable is
  *                  committed, in log order (replication/lone.c).
@@ -14,8 +14,8 @@
  *
  * Reads run against what has been applied; a read that follows a write of its own connection waits
  * behind that write.  A command that must see several partitions before it can be logged (RENAME,
- * a script) runs over an overlay while nothing is under way, and its effects are logged
- * (overlay.h).
+ * a script) runs over an overlay, and its effects are logged (overlay.h).  It has to see all
+ * earlier entries, so it waits until they are applied, or finds them in a table (speculation.h).
  *
  * A write that carries an origin is applied once however often it is sent: its partition's sessions
  * remember the answer (storage/sessions/sessions.h).

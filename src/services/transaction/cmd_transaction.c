@@ -2,9 +2,9 @@
  * cmd_transaction.c — EXEC: a command that runs commands.
  *
  * It is run like any other: from the log, on every replica of the partition whose keys it touches;
- * in effects mode on a lone node when there are several partitions; as a read when none of its
- * calls writes.  Each call sees what the ones before it did, and a call that fails does not stop
- * the others, as in Redis.
+ * over an overlay, whose effects are logged, when there are several partitions; as a read when none
+ * of its calls writes.  Each call sees what the ones before it did, and a call that fails does not
+ * stop the others, as in Redis.
  *
  * MULTI, DISCARD and UNWATCH only change the connection; that others are queued meanwhile is the
  * front's business (request/front/multi.c).
