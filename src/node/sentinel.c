@@ -4,12 +4,15 @@
 #include "node/sentinel.h"
 
 #include "base/features.h"
+#include "control/status/readiness.h"
+#include "io/log.h"
 #include "network/peer/peers.h"
 #include "network/server/reply_delivery_tracking.h"
 #include "node/node.h"
 #include "replication/consensus.h"
 #include "request/front/connection_draining.h"
 #include "services/admin/redis_role_reporting.h"
+#include "services/admin/sentinel_libraries.h"
 #include "services/push/push.h"
 
 static struct sentinel_address address_of(const struct node *node, const struct member *member,
@@ -72,13 +75,18 @@ static void replica_publish(struct node *node, const struct member *member, cons
     }
 }
 
+static bool is_reachable(const struct cluster *cluster, const struct member *member)
+{
+    return member->number == cluster->consensus->options.node ||
+           peers_is_there(cluster->peers, member->number);
+}
+
 static void replicas_follow(struct node *node, const struct member *leader)
 {
     const struct cluster *cluster = &node->cluster;
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         const struct member *member = &cluster->members.items[i];
-        bool is_up = member->number == cluster->consensus->options.node ||
-                     peers_is_there(cluster->peers, member->number);
+        bool is_up = is_reachable(cluster, member);
         bool is_new = node->sentinel.members[i].number != member->number;
         if (is_new ? !is_up : member == leader || is_up == node->sentinel.members[i].is_up) {
             continue;
@@ -91,8 +99,62 @@ static void replicas_follow(struct node *node, const struct member *leader)
     }
 }
 
+/* Returns true if this node has been without a leader for longer than an election takes, and most
+ * members are out of its reach, so that they may have a master of their own.  If only one group
+ * lacks its majority, no Sentinel names a master, and a disconnected client could not return. */
+static bool is_in_minority(const struct cluster *cluster)
+{
+    if (!readiness_is_cut_off(cluster)) {
+        return false;
+    }
+    uint32_t members = 0, reachable = 0;
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        const struct member *member = &cluster->members.items[i];
+        members += member->state != MEMBER_LEFT;
+        reachable += member->state != MEMBER_LEFT && is_reachable(cluster, member);
+    }
+    return 2 * reachable <= members;
+}
+
+/* Disconnects a client without leaving a write unanswered, which its library would send again.
+ * Returns false if it was closing already, or if it has to wait: a library would also repeat a
+ * transaction, without its WATCH. */
+static bool disconnect_safely(struct conn *conn)
+{
+    const struct conn_info *info = conn_state(conn);
+    if (info->waiter != NULL && !info->waiter->is_trying && conn_owed(conn) == 1) {
+        return conn_drop(conn);
+    }
+    return info->transaction == NULL && conn_close_after_reply(conn);
+}
+
+/* Disconnects the clients that Sentinel has sent here, and that would stay for as long as the cut
+ * lasts.  Later connections are left alone, since this node is no longer named as master. */
+static void cut_follow(struct node *node)
+{
+    struct sentinel *sentinel = &node->sentinel;
+    if (!is_in_minority(&node->cluster)) {
+        sentinel->newest_at_cut = 0;
+        return;
+    }
+    bool is_news = sentinel->newest_at_cut == 0;
+    uint32_t count = 0;
+    for (struct conn *conn = NULL; (conn = server_next_conn(node->server, conn)) != NULL;) {
+        sentinel->newest_at_cut = is_news ? conn_id(conn) : sentinel->newest_at_cut;
+        if (conn_id(conn) <= sentinel->newest_at_cut && conn_port_kind(conn) == PORT_REPLICA &&
+            sentinel_client_has(conn, HABIT_ASKS_AFTER_CLOSE)) {
+            count += disconnect_safely(conn);
+        }
+    }
+    if (count > 0) {
+        log_event(node->log, LOG_WARN, "sentinel_clients_disconnected", LOG_SELDOM,
+                  LOG_U64("clients", count));
+    }
+}
+
 void sentinel_tick(struct node *node)
 {
+    cut_follow(node);
     const struct consensus *consensus = node->cluster.consensus;
     const struct member *leader =
         members_find(&node->cluster.members, consensus_replica(consensus, 0)->leader);

@@ -1,6 +1,7 @@
 /*
  * sentinel.h — publishes Sentinel's events to this node's subscribers: +switch-master on every
- * port, and on the Sentinel port +slave, +sdown and -sdown of replicas.
+ * port, and on the Sentinel port +slave, +sdown and -sdown of replicas.  A node that is cut off has
+ * no new master to announce, so it disconnects the clients that would wait for that news.
  *
  * Read next: services/admin/cmd_sentinel.c.
  */
@@ -28,6 +29,9 @@ struct sentinel {
     struct sentinel_address master;
     /* The node number of the master that was last announced. */
     uint64_t number;
+    /* The id of the newest connection at the time when this node found itself cut off.  It is 0
+     * while the node is not cut off, or has had no connection since. */
+    uint64_t newest_at_cut;
     /* The last announced state of each member, by index in the list of members. */
     struct {
         uint64_t number;

@@ -214,12 +214,14 @@ void conn_kill(struct conn *conn)
     conn_release(conn);
 }
 
-void conn_close_after_reply(struct conn *conn)
+bool conn_close_after_reply(struct conn *conn)
 {
+    bool was_open = conn->socket != NULL && !conn->is_closing;
     if (conn->socket != NULL) {
         conn->is_closing = true; /* what still arrives is read and dropped */
         conn_mark_dirty(conn);
     }
+    return was_open;
 }
 
 /* ── holding back ────────────────────────────────────────────────────────────────────────────── */

@@ -412,10 +412,8 @@ bool server_has_writes(const struct server *server)
 
 bool conn_drop(struct conn *conn)
 {
-    bool was_open = conn->socket != NULL && !conn->is_closing;
     conn->is_dropped = true;
-    conn_close_after_reply(conn);
-    return was_open;
+    return conn_close_after_reply(conn);
 }
 
 /* The limit that so much more would exceed, or NULL.  All connections together are brought within

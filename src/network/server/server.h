@@ -578,8 +578,9 @@ struct conn *server_next_conn(struct server *server, struct conn *after);
 struct conn *server_find_conn(struct server *server, uint64_t id);
 /* New connections get ids above this. */
 void server_number_from(struct server *server, uint64_t id);
-/* Closes after the output written so far has been sent (QUIT, errors). */
-void conn_close_after_reply(struct conn *conn);
+/* Closes the connection when its requests under way have been answered; later ones do not run.
+ * Returns false if it was closing already. */
+bool conn_close_after_reply(struct conn *conn);
 /* The same, but the answer to its last ticket is not sent. */
 void conn_close_instead(struct conn *conn, uint64_t ticket);
 /* Closes at once (CLIENT KILL); safe also for the connection being parsed. */

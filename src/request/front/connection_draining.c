@@ -5,7 +5,7 @@
 
 #include "request/front/front_internal.h"
 #include "request/front/pipeline_order.h"
-#include "services/acl/client_info_format.h"
+#include "services/admin/sentinel_libraries.h"
 
 void conn_draining_set(struct dispatch *dispatch, uint32_t drain_kinds)
 {
@@ -25,9 +25,8 @@ bool conn_draining_may_switch(const struct conn *conn)
 
 bool conn_draining_will_switch(const struct conn *conn)
 {
-    const struct conn_info *info = conn_state(conn);
     return conn_port_kind(conn) == PORT_REPLICA &&
-           (admin_client_uses(info, "node-redis") || admin_client_uses(info, "go-redis"));
+           sentinel_client_has(conn, HABIT_LEAVES_FORMER_MASTER);
 }
 
 /* Returns true if the request should wait until Sentinel reports the new master.  A write that

@@ -15,7 +15,7 @@
 #include "request/exec/txn/txn.h"
 #include "request/front/front_internal.h"
 #include "request/front/search_index_sync.h"
-#include "services/admin/admin.h"
+#include "services/admin/redis_role_reporting.h"
 #include "services/stats/info.h"
 
 static const uint32_t waits_for[ORDER_CLASSES] = {
@@ -275,6 +275,25 @@ static bool write_waits(struct dispatch *dispatch, const struct request *request
     return backpressure_awaits_room(dispatch, request, is_exec ? multi_bytes(request->conn) : 0);
 }
 
+static uint64_t stopped_for_ms(const struct dispatch *dispatch, const struct conn_info *info)
+{
+    return info->order.stopped_ms != 0 ? dispatch->shard->timer_ms - info->order.stopped_ms : 0;
+}
+
+/* Returns true if a question for Sentinel's master waits, and then pauses its connection until the
+ * next server tick. */
+COLD static bool master_query_waits(struct dispatch *dispatch, struct conn *conn)
+{
+    struct conn_info *info = conn_info(conn);
+    /* This pause must not count as the delay of a later login. */
+    info->has_rested = false;
+    bool waits = sentinel_awaits_election(dispatch->host, conn, stopped_for_ms(dispatch, info));
+    if (waits) {
+        conn_rest(conn, 0);
+    }
+    return waits;
+}
+
 static bool waits_for_node(struct dispatch *dispatch, const struct request *request,
                            struct conn_info *info)
 {
@@ -285,6 +304,9 @@ static bool waits_for_node(struct dispatch *dispatch, const struct request *requ
     if (UNLIKELY(request->command->id == COMMAND_ID_info)) {
         return !dispatch->front->is_loading &&
                info_waits(dispatch->host, request->conn, request->argc, request->argv);
+    }
+    if (UNLIKELY(request->command->run == sentinel_address_command)) {
+        return master_query_waits(dispatch, request->conn);
     }
     if (is_pubsub(request, info)) {
         /* The pause of a pub/sub request must not count as the delay of a later login. */
@@ -304,8 +326,7 @@ COLD static bool is_dropped(const struct dispatch *dispatch, const struct reques
                             struct conn_info *info)
 {
     const struct command *command = request->command;
-    uint64_t waited_ms =
-        info->order.stopped_ms != 0 ? dispatch->shard->timer_ms - info->order.stopped_ms : 0;
+    uint64_t waited_ms = stopped_for_ms(dispatch, info);
     if (!conn_has_left(request->conn, waited_ms)) {
         info->order.stopped_ms = 0;
         return false;

@@ -185,7 +185,11 @@ void acl_adopt(struct host *host, struct acl_users *users)
             (stream != NULL && !may_send(acl, user, stream, slice_from("")))) {
             /* This keeps requests that the client has already sent from running. */
             info->login.authenticated = false;
-            (info->waiter != NULL || stream != NULL ? conn_kill : conn_close_after_reply)(conn);
+            if (info->waiter != NULL || stream != NULL) {
+                conn_kill(conn);
+            } else {
+                conn_close_after_reply(conn);
+            }
         }
     }
     acl_users_free(&before);

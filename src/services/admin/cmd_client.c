@@ -9,6 +9,7 @@
 #include "services/acl/acl.h"
 #include "services/admin/admin.h"
 #include "services/admin/client_filter.h"
+#include "services/admin/redis_role_reporting.h"
 #include "services/backup/completion_marker.h"
 #include "services/push/client_tracking.h"
 
@@ -97,6 +98,11 @@ void client_setinfo_command(struct command_ctx *ctx)
     } else {
         field->size = 0;
         buffer_append_slice(field, ctx->argv[3]);
+        if (sentinel_turns_away(ctx)) {
+            /* Libraries ignore an error of SETINFO, so only a close ends the handshake. */
+            info->reply_mode = CONN_REPLY_OFF;
+            conn_close_after_reply(ctx->conn);
+        }
         reply_ok(ctx->reply);
     }
 }

@@ -4,24 +4,28 @@
  *
  * Any node takes writes, so the "master" is only the node where writes are quickest: the leader of
  * the first partition.  While that partition has no reachable leader, a node names itself as
- * master, and its requests wait for the election.  A node that lacks a majority or is cut off from
- * a leader names no master, so that clients ask the next Sentinel.  All other members are reported
- * as both replicas and Sentinels.
+ * master, since many libraries wait only briefly for a Sentinel and fail if it names nobody; the
+ * client's requests then wait for the election.  A node that lacks a majority or is cut off from a
+ * leader names no master, so that clients ask the next Sentinel.  All other members are reported as
+ * both replicas and Sentinels.
  *
  * A member has the same address as master and as replica, because some clients keep their old
  * connections when they hear of a new address, and then write to two masters.  See port_of.  A
  * client of the slot port is told only of this node.
  *
- * Read next: redis_role_reporting.h, node/sentinel.h (events).
+ * Read next: redis_role_reporting.h, sentinel_libraries.h, node/sentinel.h (events).
  */
 #include "base/features.h"
 #include "base/text.h"
-#include "services/acl/client_info_format.h"
 #include "services/admin/redis_role_reporting.h"
+#include "services/admin/sentinel_libraries.h"
 #include "services/admin/target_node_clause.h"
 
 #include <inttypes.h>
 #include <stdio.h>
+
+/* A question for the master waits at most this long for an election (sentinel_awaits_election). */
+enum { ELECTION_WAIT_MS = 2000 };
 
 enum part { PART_MASTER, PART_REPLICA, PART_SENTINEL };
 
@@ -33,6 +37,8 @@ struct view {
     /* True if the master is reported as down, because it would be this node, which cannot serve
      * requests. */
     bool is_down;
+    /* True if this node names itself as master only because it knows no leader yet. */
+    bool stands_in;
     bool names_tls;
     /* True if the master is announced at the port that the node also has in its role as a replica
      * (replica_port).  At older cluster versions that port always reports a replica, and is never
@@ -122,14 +128,13 @@ static bool may_stand_in(const struct view *view)
            heard >= majority_of(view);
 }
 
-static void view_take(const struct command_ctx *ctx, struct view *view)
+static void view_take(struct host *host, const struct conn *conn, struct view *view)
 {
-    struct host *host = ctx->host;
     struct host_partition first = host_partition(host, 0);
     *view = (struct view){ .master = UINT32_MAX,
                            .term = first.term,
-                           .names_tls = sentinel_names_tls(ctx->conn),
-                           .came_by = conn_port_kind(ctx->conn) };
+                           .names_tls = sentinel_names_tls(conn),
+                           .came_by = conn_port_kind(conn) };
     view->has_one_address = feature_is_on(host->keyspace->cluster_version, FEATURE_ONE_ADDRESS);
     uint32_t count = host_member_count(host);
     for (uint32_t at = 0; at < count && view->count < HOST_REPLICAS_MAX; at++) {
@@ -148,12 +153,13 @@ static void view_take(const struct command_ctx *ctx, struct view *view)
                        (has_room && is_known && strcmp(member->state, "LEFT") != 0);
     }
     struct host_member *self = &view->members[view->self];
-    view->is_down = view->master == UINT32_MAX && !may_stand_in(view);
+    view->stands_in = view->master == UINT32_MAX && may_stand_in(view);
+    view->is_down = view->master == UINT32_MAX && !view->stands_in;
     if (view->master == UINT32_MAX || port_of(view, view->master, PART_MASTER) == 0) {
         view->master = view->self;
     }
-    if (ctx->conn != NULL) {
-        host_fit(self, conn_info(ctx->conn));
+    if (conn != NULL) {
+        host_fit(self, conn_state(conn));
     }
     if (view->came_by == PORT_SLOTS) {
         view->members[0] = *self;
@@ -175,7 +181,7 @@ static bool view_of_named(struct command_ctx *ctx, struct view *view)
     if (!is_ours(ctx)) {
         return args_refuse(ctx, "ERR No such master with that name");
     }
-    view_take(ctx, view);
+    view_take(ctx->host, ctx->conn, view);
     return true;
 }
 
@@ -220,7 +226,7 @@ static void reply_master(struct command_ctx *ctx, const struct view *view)
 void sentinel_masters_command(struct command_ctx *ctx)
 {
     struct view view;
-    view_take(ctx, &view);
+    view_take(ctx->host, ctx->conn, &view);
     reply_array(ctx->reply, 1);
     reply_master(ctx, &view);
 }
@@ -231,10 +237,9 @@ void sentinel_master_command(struct command_ctx *ctx)
     if (!view_of_named(ctx, &view)) {
         return;
     }
-    /* node-redis asks the next Sentinel only after an error.  If it were told that the master is
-     * down, it would keep asking this node, and hold back all requests to a healthy master. */
-    if (view.is_down && ctx->conn != NULL &&
-        admin_client_uses(conn_state(ctx->conn), "node-redis")) {
+    /* node-redis would keep asking this node, and hold back all requests to a healthy master.
+     * Lettuce would leave that master for this node. */
+    if (view.is_down && sentinel_client_has(ctx->conn, HABIT_IGNORES_MASTER_FLAGS)) {
         reply_error(ctx->reply, "NOQUORUM this node knows no master: ask another Sentinel");
     } else {
         reply_master(ctx, &view);
@@ -244,7 +249,7 @@ void sentinel_master_command(struct command_ctx *ctx)
 void sentinel_address_command(struct command_ctx *ctx)
 {
     struct view view;
-    view_take(ctx, &view);
+    view_take(ctx->host, ctx->conn, &view);
     if (!is_ours(ctx) || view.is_down) {
         reply_null_array(ctx->reply);
         return;
@@ -305,7 +310,7 @@ void sentinel_myid_command(struct command_ctx *ctx)
 {
     struct view view;
     char id[ADMIN_SLOT_ID_BYTES];
-    view_take(ctx, &view);
+    view_take(ctx->host, ctx->conn, &view);
     admin_slot_id(view.members[view.self].number, id);
     reply_text(ctx->reply, id);
 }
@@ -361,10 +366,31 @@ bool sentinel_runs_aside(const struct command *command, uint32_t argc, const str
            !command_may_wait(command, argv, argc);
 }
 
+bool sentinel_awaits_election(struct host *host, const struct conn *conn, uint64_t waited_ms)
+{
+    if (waited_ms >= ELECTION_WAIT_MS || !sentinel_client_has(conn, HABIT_AWAITS_ELECTION)) {
+        return false;
+    }
+    struct view view;
+    view_take(host, conn, &view);
+    return view.stands_in && !view.is_down;
+}
+
+bool sentinel_turns_away(struct command_ctx *ctx)
+{
+    if (conn_port_kind(ctx->conn) != PORT_SENTINEL ||
+        !sentinel_client_has(ctx->conn, HABIT_ASKS_ONE_SENTINEL)) {
+        return false;
+    }
+    struct view view;
+    view_take(ctx->host, ctx->conn, &view);
+    return view.is_down || host_facts(ctx->host, FACTS_AT_HAND).loading;
+}
+
 bool sentinel_master(const struct command_ctx *ctx, struct master_address *out)
 {
     struct view view;
-    view_take(ctx, &view);
+    view_take(ctx->host, ctx->conn, &view);
     *out = (struct master_address){ .port = port_of(&view, view.master, PART_MASTER),
                                     .is_up = !view.is_down };
     memcpy(out->host, view.members[view.master].host, sizeof(out->host));
@@ -378,7 +404,7 @@ void sentinel_info_replicas(const struct command_ctx *ctx, uint32_t most, uint64
                             struct buffer *out)
 {
     struct view view;
-    view_take(ctx, &view);
+    view_take(ctx->host, ctx->conn, &view);
     /* Except on the replica port, other nodes are listed as Sentinels are: with the kind of port
      * that the client has used. */
     enum part part = view.came_by == PORT_REPLICA ? PART_REPLICA : PART_SENTINEL;
@@ -397,7 +423,7 @@ void sentinel_info_replicas(const struct command_ctx *ctx, uint32_t most, uint64
 void sentinel_info(const struct command_ctx *ctx, struct buffer *out)
 {
     struct view view;
-    view_take(ctx, &view);
+    view_take(ctx->host, ctx->conn, &view);
     buffer_printf(out, "master0:name=%s,status=%s,address=%s:%u,slaves=%u,sentinels=%u\r\n",
                   ctx->host->options.sentinel_master_name, view.is_down ? "odown" : "ok",
                   view.members[view.master].host, port_of(&view, view.master, PART_MASTER),

@@ -37,6 +37,12 @@ bool sentinel_knows(const struct command *command);
 bool sentinel_runs_aside(const struct command *command, uint32_t argc, const struct slice *argv);
 /* Returns true if the client is told the nodes' TLS ports instead of their plain ports. */
 bool sentinel_names_tls(const struct conn *conn);
+/* Returns true if the client's question for the master should wait, because an election is under
+ * way.  Otherwise each node would name itself, and the client would change its master twice. */
+bool sentinel_awaits_election(struct host *host, const struct conn *conn, uint64_t waited_ms);
+/* Returns true if the client's handshake has to fail, because this node knows no master and the
+ * client's library would ask no other Sentinel. */
+bool sentinel_turns_away(struct command_ctx *ctx);
 /* Writes the master that SENTINEL names to *out.  Returns true if SENTINEL lists the port that the
  * client has connected to as a replica. */
 bool sentinel_master(const struct command_ctx *ctx, struct master_address *out);
