@@ -154,11 +154,13 @@ LINT_C  := $(patsubst %,build/lint/%.clean,$(filter $(lint_changed) $(lint_turn)
 LINT_PY := $(filter %.py,$(NEW))
 LINT_TYPED := $(filter-out tests/%,$(LINT_PY))# they may call older modules, which have no types
 LINT_SH := $(filter %.sh,$(NEW))
+LINT_GO := $(if $(shell command -v gofmt),$(filter %.go,$(NEW)))
 lint-new: $(LINT_C)
 	@$(if $(LINT_PY),flake8 --max-line-length 100 $(LINT_PY))
 	@$(if $(LINT_TYPED),MYPYPATH=bench:tests/e2e mypy --no-error-summary --cache-dir build/lint/mypy \
 	  --strict --allow-untyped-calls --follow-imports silent $(LINT_TYPED))
 	@$(if $(LINT_SH),shellcheck $(LINT_SH))
+	@$(if $(LINT_GO),! gofmt -d $(LINT_GO) | grep .)
 LINT_FLAGS := -std=gnu17 -D_GNU_SOURCE $(LIB_CFLAGS) -Iinclude -Isrc -Itests/unit -Itests/sim -Itests
 # The analyzer follows paths in full depth for what is about to be committed, and in a soak.
 LINT_DEPTH := $(if $(CHANGED)$(SOAK),,-Xclang -analyzer-config -Xclang max-nodes=4000)

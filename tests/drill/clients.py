@@ -1,8 +1,11 @@
 """clients.py - runs the programs of applications/, and reads their journals.
 
 A client is one process of one library.  $DRILL tells it its name and the addresses of one node, or
-of several Sentinels.  Each line of its input is the pause between two steps of a load, in seconds,
-and the end of its input ends it.  It appends a Line to its journal, as a JSON array, for each of:
+of several Sentinels.  For languages that do not read JSON, each field is also in a variable of its
+own, such as $DRILL_NAME.  Each line of its input is the pause between two steps of a load, in
+seconds, and the end of its input ends it.
+
+A client appends a Line to its journal, as a JSON array, for each of:
 
   kind      what has happened                   began                   value
   ok        A step of a load has succeeded.     when the step began     its result
@@ -29,6 +32,7 @@ import sys
 import time
 
 import harness
+import toolchains
 
 PROGRAMS = pathlib.Path(__file__).resolve().parent / "applications"
 MODULES = pathlib.Path(harness.ROOT, "build", "node")
@@ -37,11 +41,15 @@ LIMITER = """local count = redis.call('INCR', KEYS[1])
              return count"""
 
 Line = collections.namedtuple("Line", "at kind load began value")
-Library = collections.namedtuple("Library", "command loads is_installed")
+# A library that Debian lacks is named by a `variable`, and has `build` in place of a command.  It
+# runs only by Sentinel, and has to leave a failed master by itself.
+Library = collections.namedtuple("Library", "command loads is_installed variable build",
+                                 defaults=[None, None])
 
 QUEUE = ("producer", "worker")
 ALL = (*QUEUE, "cache", "limiter", "take", "reads", "transaction", "watch", "publisher",
        "subscriber")
+WRITES = ("cache", "limiter", "producer")
 
 
 def of_node(module, loads):
@@ -52,6 +60,22 @@ def of_python(module, loads):
     return Library((sys.executable, "loads.py"), loads, bool(importlib.util.find_spec(module)))
 
 
+def compiled(variable, sources, build):
+    def build_in(folder):
+        folder.mkdir()
+        for source in sources:
+            shutil.copy(PROGRAMS / source, folder)
+        return build(folder)
+    return Library(None, (*WRITES, "worker", "publisher", "subscriber"), variable in os.environ,
+                   variable, build_in)
+
+
+def of_java(name):
+    variable, main = f"{name.upper()}_CLASSPATH", f"{name}Loads"
+    return compiled(variable, ["java/Loads.java", f"java/{main}.java"],
+                    lambda folder: toolchains.build_java(folder, variable, main))
+
+
 LIBRARIES = {
     "ioredis": of_node("ioredis", ALL),
     "node-redis": of_node("redis", ALL),
@@ -60,6 +84,10 @@ LIBRARIES = {
     "rq": of_python("rq", QUEUE),
     "sidekiq": Library(("sidekiq", "-r", "./loads.rb"), QUEUE, bool(shutil.which("sidekiq"))),
     "bullmq": of_node("bullmq", QUEUE),
+    "go-redis": compiled("GO_REDIS_MODULE", ["loads.go"],
+                         lambda folder: toolchains.build_go(folder, "GO_REDIS_MODULE")),
+    "stackexchange": compiled("STACKEXCHANGE_REDIS", ["Loads.cs"], toolchains.build_dotnet),
+    **{name.lower(): of_java(name) for name in ("Spring", "Lettuce", "Jedis", "Redisson")},
 }
 
 
@@ -73,6 +101,8 @@ class Client:
         self.library, self.node, self.addresses = library, node, addresses
         self.name = f"{library}@{node or 'sentinel'}"
         self.path = directory / f"{self.name}.journal"
+        self.command = (LIBRARIES[library].command
+                        or LIBRARIES[library].build(directory / f"{library}.build"))
         self.lines = []
         # For each load, this is when its latest successful step began.
         self.reached = dict.fromkeys(LIBRARIES[library].loads, 0)
@@ -91,12 +121,14 @@ class Client:
         """Its priority is low, because real clients take no CPU time from their servers."""
         given = {"library": self.library, "name": self.name, "addresses": self.addresses,
                  "journal": str(self.path), "modules": str(MODULES), "limiter": LIMITER}
+        fields = {**given, "addresses": ",".join(f"{host}:{port}" for host, port in self.addresses)}
         with self.path.with_suffix(".log").open("ab") as log:
             self.log_offset = log.tell()
             self.process = subprocess.Popen(
-                ["nice", "-n", "8", *LIBRARIES[self.library].command], cwd=PROGRAMS, bufsize=0,
+                ["nice", "-n", "8", *self.command], cwd=PROGRAMS, bufsize=0,
                 stdin=subprocess.PIPE, stdout=log, stderr=log,
-                env={**os.environ, "DRILL": json.dumps(given)})
+                env={**os.environ, "DRILL": json.dumps(given),
+                     **{f"DRILL_{name.upper()}": value for name, value in fields.items()}})
 
     def end(self):
         self.process.kill()
@@ -130,10 +162,10 @@ class Client:
             if line.kind in ("ok", "got"):
                 self.reached[line.load] = max(self.reached[line.load], line.began)
 
-    def waiting(self, since):
+    def waiting(self, since, among=ALL):
         """The loads that have completed nothing that began after this time."""
         self.read()
-        return [load for load, began in self.reached.items() if began < since]
+        return [load for load, began in self.reached.items() if began < since and load in among]
 
     def connections(self):
         """The server's port of each, by the client's port."""
@@ -142,7 +174,8 @@ class Client:
             for file in (process / "fd").iterdir():
                 with contextlib.suppress(FileNotFoundError):
                     files.add(os.readlink(file))
-            rows = map(str.split, (process / "net/tcp").read_text().splitlines()[1:])
+            rows = [line.split() for table in process.glob("net/tcp*")
+                    for line in table.read_text().splitlines()[1:]]
         except OSError:     # it has exited
             return {}
         return {int(row[1][-4:], 16): int(row[2][-4:], 16) for row in rows

@@ -78,7 +78,7 @@ def parse():
     add("--valkey", type=int, default=1, metavar="TIMES", help="rounds of Valkey (default 1)")
     add("--only", nargs="+", choices=EVENTS, default=[*EVENTS], metavar="EVENT",
         help=", ".join(EVENTS))
-    add("--libraries", nargs="+", choices=libraries, default=libraries, metavar="NAME",
+    add("--libraries", nargs="+", choices=libraries, metavar="NAME",
         help=", ".join(libraries))
     add("--patience", type=float, default=20, metavar="SECONDS",
         help="a load without progress is stuck after this time (default 20)")
@@ -90,6 +90,14 @@ def parse():
     options = parser.parse_args()
     if min(options.times, options.valkey) < 0:
         parser.error("a number of rounds cannot be negative")
+    unnamed = {name: library.variable for name, library in LIBRARIES.items()
+               if library.variable and not library.is_installed}
+    if options.libraries is None:
+        options.libraries = [name for name in libraries if name not in unnamed]
+        for name, variable in unnamed.items():
+            print(f"{name} is skipped: {variable} is not set.")
+    if variables := [unnamed[name] for name in options.libraries if name in unnamed]:
+        parser.error(f"not set: {', '.join(variables)}; see docs/internals/DRILL.md")
     if missing := [name for name, library in LIBRARIES.items()
                    if name in options.libraries and not library.is_installed]:
         parser.error(f"not installed: {', '.join(missing)}; run tools/deps.sh test-all")

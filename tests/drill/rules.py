@@ -22,6 +22,7 @@ class Rule:
 
 
 FAILURES = "crash|pause|cut|stall"
+HANDOVERS = "failover|stop|restart|join|drain|split"
 LONG_CUT = "(leader|follower)-cut"
 
 # These hold for every client, even at a healthy node.
@@ -38,6 +39,12 @@ EXCEPTIONS = [
     Rule("doubled subscriber: the library has subscribed twice",
          "A bug of node-redis keeps a subscription that was connecting again when it moved.",
          client="node-redis@sentinel"),
+    Rule("doubled subscriber: the library has subscribed twice",
+         "StackExchange.Redis may restore one subscription at two nodes at once.",
+         client="stackexchange"),
+    Rule("doubled worker: a job arrives twice$",
+         "Jedis resets its connection to a former master as soon as it has read a job, which looks "
+         "like a job that never arrived.", client="jedis", event=HANDOVERS),
     Rule("doubled worker: .* a process has exited during its claim",
          "An EXEC that a dying process abandons during an election may be the claim on a job of "
          "that moment. Claims come on other connections than pops, so no server can know whose it "
@@ -46,6 +53,12 @@ EXCEPTIONS = [
          "All clients wait while a master lets transactions end, so that has a limit. node-redis "
          "then sends MULTI and EXEC to the new master, without their WATCH.",
          client="node-redis@sentinel"),
+    Rule("error.*use of closed network connection",
+         "go-redis closes its connections when it hears of a new master, and the guide turns off "
+         "its retries. The old master has held these requests back.", client="go-redis"),
+    Rule("error.*RedisResponseTimeoutException",
+         "Redisson closes its connections when it finds a new master, and lets their requests time "
+         "out.", client="redisson", event=HANDOVERS),
 ]
 
 # These hold only for clients of the node that fails or leaves.

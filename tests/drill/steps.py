@@ -11,7 +11,7 @@ import time
 
 import harness
 import imitated
-from clients import Client, now
+from clients import ALL, LIBRARIES, WRITES, Client, now
 
 # These are the pauses of a load between two of its steps, on three nodes.
 CALM_S, BUSY_S, HURRIED_S = 0.5, 0.15, 0.03
@@ -48,7 +48,8 @@ class Run:
         if system.serves_at_every_node:
             places |= {node.name: [(node.host, node.port)] for node in system.members()}
         self.clients = [Client(library, node, addresses, directory) for library in libraries
-                        if library != imitated.NAME for node, addresses in places.items()]
+                        if library != imitated.NAME for node, addresses in places.items()
+                        if node is None or not LIBRARIES[library].variable]
         self.imitates = imitated.NAME in libraries and system.serves_at_every_node
         # For each imitated case, this is how often it could have happened.
         self.chances = {}
@@ -111,10 +112,11 @@ class Run:
         for client in self.clients:
             client.pace(self.pause_s)
 
-    def late(self, clients, since, within_s):
+    def late(self, clients, since, within_s, among=ALL):
         """Waits for progress of all loads.  Returns the living clients that have made none."""
         deadline = time.monotonic() + within_s
-        while (clients := [one for one in clients if one.waiting(since) and not one.has_exited()]) \
+        while (clients := [one for one in clients
+                           if one.waiting(since, among) and not one.has_exited()]) \
                 and time.monotonic() < deadline:
             time.sleep(POLL_S)
         return clients
@@ -128,6 +130,10 @@ class Run:
                            despite=(TypeError,), pause_s=POLL_S)
         others = [client for client in self.clients if client.name not in step.own]
         self.restart_late(others, since, "no progress while the node was away")
+        # A library may need several of its timeouts in a row to notice a silent master.
+        movers = [one for one in self.clients
+                  if one.name in step.own and LIBRARIES[one.library].variable]
+        self.restart_late(movers, since, "it stays with the failed node", WRITES, patiences=2)
         time.sleep(max(0, until - time.monotonic()))
 
     def await_recovery(self):
@@ -137,9 +143,9 @@ class Run:
         self.restart_exited()
         self.await_started(since)
 
-    def restart_late(self, clients, since, why):
-        for client in self.late(clients, since, self.patience_s):
-            if loads := client.waiting(since):
+    def restart_late(self, clients, since, why, among=ALL, patiences=1):
+        for client in self.late(clients, since, patiences * self.patience_s, among):
+            if loads := client.waiting(since, among):
                 self.log_connections(client)
                 client.restart(loads[0], why)
 

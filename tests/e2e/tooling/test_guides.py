@@ -24,7 +24,6 @@ from test_manual import PRODUCTION, ROOT, UNSHARE, Reader, examples, fits, read
 ISOLATED = [*UNSHARE, "--pid", "--kill-child", "--mount-proc"]
 STACKS = {"rails": ["RAILS"], "django": ["DJANGO"], "node": ["NODE"],
           "laravel": ["HAPROXY", "LARAVEL"]}
-NOT_RUN = ["SPRING", "DOTNET", "GO"]
 CONF = "/etc/minidb/minidb.conf"
 NODES = {"db1": "10.0.0.1", "db2": "10.0.0.2", "db3": "10.0.0.3"}
 # These leave the recipe's file, so that a guide has to name those that it needs.
@@ -72,13 +71,13 @@ class Developer(Reader):
         harness.await_true(command, lambda: fits(shown := self.typed(command), output) or shown,
                            WAIT_S, pause_s=1)
 
-    def found_cluster(self, settings):
+    def found_cluster(self, settings, patience=PATIENCE):
         """Follows the recipe until it has set the variables of minidb-cli."""
         for machine, command, output in examples(PRODUCTION):
             if machine and not (self.home / machine).exists():
                 self.on_machine(machine, "true")
                 conf = self.home / machine / "minidb.conf"
-                conf.write_text(re.sub(OPTIONAL, "", conf.read_text()) + PATIENCE + settings)
+                conf.write_text(re.sub(OPTIONAL, "", conf.read_text()) + patience + settings)
             self.follow(machine, command, output)
             if "MINIDBCLI_KEY=" in command:
                 break
@@ -182,10 +181,8 @@ class Stacks(harness.TestCase):
 class Claims(harness.TestCase):
     def test_each_guide_says_whether_it_is_run(self):
         claiming = {page.stem for page in ROOT.glob("docs/guides/*.md")
-                    if "test_guides.py" in read(page)}
+                    if "/test_guides.py" in read(page)}
         self.assertEqual(claiming, {name for names in STACKS.values() for name in names})
-        for name in NOT_RUN:
-            self.assertIn("This page was not run.", read(path_of(name)))
 
 
 if __name__ == "__main__":
