@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """new_files.py - lists the files that came after the first release: `make lint` asks more of them.
 
-    tools/new_files.py [--changed] [suffix ...]   # .c .h .py .sh; without: all
+    tools/new_files.py [--changed] [suffix ...]   # .c .h .py .sh .go; without: all
 
 With --changed only those that differ from the last commit: `make precommit` looks at no others.
 

@@ -99,9 +99,9 @@ static void replicas_follow(struct node *node, const struct member *leader)
     }
 }
 
-/* Returns true if this node has been without a leader for longer than an election takes, and most
- * members are out of its reach, so that they may have a master of their own.  If only one group
- * lacks its majority, no Sentinel names a master, and a disconnected client could not return. */
+/* Returns true if this node has been without a leader for longer than an election takes, and the
+ * members that it cannot reach may have elected a master of their own.  Otherwise a disconnected
+ * client would find no better node, and might not be able to return. */
 static bool is_in_minority(const struct cluster *cluster)
 {
     if (!readiness_is_cut_off(cluster)) {
@@ -113,7 +113,7 @@ static bool is_in_minority(const struct cluster *cluster)
         members += member->state != MEMBER_LEFT;
         reachable += member->state != MEMBER_LEFT && is_reachable(cluster, member);
     }
-    return 2 * reachable <= members;
+    return members > 2 && 2 * reachable <= members;
 }
 
 /* Disconnects a client without leaving a write unanswered, which its library would send again.
@@ -122,8 +122,10 @@ static bool is_in_minority(const struct cluster *cluster)
 static bool disconnect_safely(struct conn *conn)
 {
     const struct conn_info *info = conn_state(conn);
-    if (info->waiter != NULL && !info->waiter->is_trying && conn_owed(conn) == 1) {
-        return conn_drop(conn);
+    if (info->waiter != NULL) {
+        /* An application expects no null from a command that has no timeout. */
+        (void)info->waiter->interrupt(info->waiter,
+                                      info->waiter->has_timeout ? CONN_TIMED_OUT : CONN_UNBLOCKED);
     }
     return info->transaction == NULL && conn_close_after_reply(conn);
 }

@@ -55,7 +55,8 @@ EXCEPTIONS = [
          client="node-redis@sentinel"),
     Rule("error.*use of closed network connection",
          "go-redis closes its connections when it hears of a new master, and the guide turns off "
-         "its retries. The old master has held these requests back.", client="go-redis"),
+         "its retries. The old master has held these requests back.", client="go-redis",
+         event=HANDOVERS),
     Rule("error.*RedisResponseTimeoutException",
          "Redisson closes its connections when it finds a new master, and lets their requests time "
          "out.", client="redisson", event=HANDOVERS),

@@ -24,8 +24,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* A question for the master waits at most this long for an election (sentinel_awaits_election). */
-enum { ELECTION_WAIT_MS = 2000 };
+/* A question for the master waits at most this long for an election (sentinel_awaits_election).  A
+ * client that gives a Sentinel one second still gets its answer. */
+enum { ELECTION_WAIT_MS = 800 };
 
 enum part { PART_MASTER, PART_REPLICA, PART_SENTINEL };
 

@@ -21,7 +21,7 @@ enum sentinel_habit {
     HABIT_IGNORES_MASTER_FLAGS = 1 << 1,
     /* The library asks only the first Sentinel that completes its handshake. */
     HABIT_ASKS_ONE_SENTINEL = 1 << 2,
-    /* The library waits seconds for a Sentinel's reply, and takes that reply as final. */
+    /* The library waits a second or more for a Sentinel's reply, and takes that reply as final. */
     HABIT_AWAITS_ELECTION = 1 << 3,
     /* The library may miss the news of a new master, and then asks for it only when a connection
      * closes. */

@@ -134,9 +134,12 @@ class Loading(harness.TestCase):
             self.assertEqual((status, body[:8]), (503, "loading:"))
             self.ask_everything(server)
             self.check_subscribers_get_no_error(server)
-            with socket.create_connection(("127.0.0.1", sentinel), 10) as connection:
-                connection.sendall(b"SENTINEL GET-MASTER-ADDR-BY-NAME mymaster\r\n")
-                self.assertEqual(connection.recv(100), b"")
+            for line, reply in ((b"SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", b""),
+                                (b"CLIENT SETINFO LIB-NAME Lettuce", b""),
+                                (b"CLIENT SETINFO LIB-NAME redis-py", b"+OK\r\n")):
+                with socket.create_connection(("127.0.0.1", sentinel), 10) as connection:
+                    connection.sendall(line + b"\r\n")
+                    self.assertEqual(connection.recv(100), reply)
             with socket.create_connection(("127.0.0.1", server.port), 10) as connection:
                 connection.sendall(b"MULTI\r\nSET key:1 x\r\nEXEC\r\nWATCH key:1\r\n")
                 file = connection.makefile("rb")

@@ -110,8 +110,8 @@ TEST(a_question_waits_only_briefly_for_an_election)
     struct sim_client *client = client_at(&scene, scene.nodes.first, go_redis);
     begin_slow_election(&scene);
     say(client, ask_address);
-    CHECK_EQ(strlen(hear(&scene, client, 1000)), 0);
-    CHECK(begins(hear(&scene, client, 1300), "*"));
+    CHECK_EQ(strlen(hear(&scene, client, 700)), 0);
+    CHECK(begins(hear(&scene, client, 290), "*"));
     start(scene.nodes.leader);
     scene_free(&scene);
 }
@@ -130,7 +130,7 @@ TEST(a_master_that_is_cut_off_disconnects_the_libraries_that_would_stay)
     cut_off(&scene.nodes, master);
     run_ms(&scene, 2000);
     CHECK(is_open(idle));
-    run_ms(&scene, 10000);
+    CHECK(begins(hear(&scene, blocked, 10000), "-"));
     CHECK(!is_open(idle));
     CHECK(!is_open(blocked));
     CHECK(is_open(other) && is_open(direct));
@@ -158,7 +158,7 @@ TEST(a_master_that_is_cut_off_first_answers_what_has_begun)
     scene_free(&scene);
 }
 
-/* No Sentinel names a master then, so a client that was disconnected could not return. */
+/* The client would find no other master, and could not return. */
 TEST(a_node_that_reaches_most_members_keeps_its_clients_without_a_leader)
 {
     const char *const options[] = { "groups", "1", "chaos", "yes", "replica-port", "6380", NULL };
