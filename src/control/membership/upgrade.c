@@ -151,9 +151,9 @@ void upgrade_step(struct cluster *cluster)
     bool is_ready = advise(cluster) == UPGRADE_READY;
     if (is_ready && cluster->config->auto_upgrade) {
         if (!cluster->is_stopping && cluster_decides_here(cluster)) {
-            bool is_proposed = upgrade_propose(cluster);
+            enum upgrade_outcome outcome = upgrade_propose(cluster);
             /* A failed proposal of the upgrade is repeated at the next call of this function. */
-            (void)is_proposed;
+            (void)outcome;
         }
         return;
     }
