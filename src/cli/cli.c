@@ -608,27 +608,37 @@ static void reply_print(struct cli *cli, const struct slice *args, uint32_t coun
     buffer_free(&out);
 }
 
-/* Names the nodes whose part of the reply to ON ALL is an error.  Scripts rely on the exit status 0
- * of FAULT and RATELIMIT, where nodes are often cut off on purpose. */
-static bool nodes_have_failed(const struct cli *cli, const struct slice *args, uint32_t count)
+/* Scripts rely on the exit status 0 of FAULT and RATELIMIT, where nodes are often cut off on
+ * purpose. */
+bool cli_needs_all_nodes(const struct slice *args, uint32_t count)
+{
+    return count >= 3 && slice_equal_nocase(args[count - 2], "on") &&
+           slice_equal_nocase(args[count - 1], "all") && !slice_equal_nocase(args[0], "fault") &&
+           !slice_equal_nocase(args[0], "ratelimit");
+}
+
+uint32_t cli_failed_node_next(const struct cli *cli, uint32_t after)
 {
     const struct cli_reply *reply = &cli->conn.link.parser.reply;
-    if (count < 3 || !slice_equal_nocase(args[count - 2], "on") ||
-        !slice_equal_nocase(args[count - 1], "all") || slice_equal_nocase(args[0], "fault") ||
-        slice_equal_nocase(args[0], "ratelimit")) {
-        return false;
-    }
-    bool has_failed = false;
     for (uint32_t i = 0, at = 1; i < reply->nodes[0].count / 2; i++) {
         const struct cli_node *part = &reply->nodes[reply->nodes[at].end];
-        if (part->kind == CLI_ERROR) {
-            struct slice name = cli_text(reply, at);
-            (void)fprintf(stderr, "minidb-cli: it failed on %.*s\n", (int)name.size, name.data);
-            has_failed = true;
+        if (at > after && part->kind == CLI_ERROR) {
+            return at;
         }
         at = part->end;
     }
-    return has_failed;
+    return 0;
+}
+
+/* Names the nodes whose part of the reply to ON ALL is an error.  Returns true if there are any. */
+static bool failed_nodes_print(const struct cli *cli)
+{
+    uint32_t first = cli_failed_node_next(cli, 0);
+    for (uint32_t at = first; at != 0; at = cli_failed_node_next(cli, at)) {
+        struct slice name = cli_text(&cli->conn.link.parser.reply, at);
+        (void)fprintf(stderr, "minidb-cli: it failed on %.*s\n", (int)name.size, name.data);
+    }
+    return first != 0;
 }
 
 static int command_run(struct cli *cli, const struct slice *args, uint32_t count)
@@ -646,7 +656,8 @@ static int command_run(struct cli *cli, const struct slice *args, uint32_t count
         (void)fprintf(stderr, "minidb-cli: %s\n", cli->conn.error);
         return EXIT_FAILURE;
     }
-    bool is_error = cli_reply_is_error(cli) || nodes_have_failed(cli, args, count);
+    bool is_error =
+        cli_reply_is_error(cli) || (cli_needs_all_nodes(args, count) && failed_nodes_print(cli));
     reply_print(cli, args, count);
     if (!is_error && cli_is_stream(args, count) && !cli_listen(cli)) {
         (void)fprintf(stderr, "minidb-cli: %s\n", cli->conn.error);

@@ -48,3 +48,8 @@ bool cli_listen(struct cli *cli);
 void cli_write(struct cli *cli, struct slice text);
 /* True when the last reply is an error. */
 bool cli_reply_is_error(const struct cli *cli);
+/* Returns true if the command ends in ON ALL, and counts as failed when any node has failed. */
+bool cli_needs_all_nodes(const struct slice *args, uint32_t count);
+/* Finds the next node whose part of the last reply, one to ON ALL, is an error.  Returns the index
+ * of its name in the reply, or 0 if there is none.  `after` is the previous result, at first 0. */
+uint32_t cli_failed_node_next(const struct cli *cli, uint32_t after);

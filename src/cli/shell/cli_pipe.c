@@ -36,8 +36,12 @@ struct pipe_run {
     bool is_bulk, is_serial;
     struct cli_parser request; /* one in RESP, as far as it has come */
     bool is_in_request;
-    uint64_t line;                 /* lines taken so far */
-    uint64_t lines[PIPE_WINDOW];   /* of the commands under way: a ring */
+    uint64_t line; /* lines taken so far */
+    /* A ring of the commands under way. */
+    struct sent_command {
+        uint64_t line;
+        bool needs_all_nodes;
+    } sent[PIPE_WINDOW];
     uint64_t begun, ended, errors; /* commands */
     struct buffer out;
     struct cli_args args;
@@ -99,7 +103,8 @@ static void request_run(struct pipe_run *run, const struct slice *args, uint32_t
     if (count == 0) {
         return;
     }
-    run->lines[run->begun++ % PIPE_WINDOW] = run->line;
+    run->sent[run->begun++ % PIPE_WINDOW] =
+        (struct sent_command){ run->line, cli_needs_all_nodes(args, count) };
     if (!run->is_serial) {
         cli_request(&conn->output, args, count);
     } else if (cli_conn_send(conn, args, count) == 0) {
@@ -217,13 +222,30 @@ static void out_write(struct pipe_run *run)
     }
 }
 
+/* Reports the nodes that have failed in a reply to ON ALL, as one error of that line. */
+static void failed_nodes_report(struct pipe_run *run, uint64_t line)
+{
+    struct buffer text = { 0 };
+    for (uint32_t at = 0; (at = cli_failed_node_next(run->cli, at)) != 0;) {
+        buffer_append_text(&text, text.size == 0 ? "it failed on " : ", ");
+        buffer_append_slice(&text, cli_text(&run->cli->conn.link.parser.reply, at));
+    }
+    if (text.size > 0) {
+        error_print(run, line, buffer_slice(&text));
+    }
+    buffer_free(&text);
+}
+
 static void reply_take(struct pipe_run *run)
 {
-    uint64_t line = run->lines[run->ended++ % PIPE_WINDOW];
+    struct sent_command command = run->sent[run->ended++ % PIPE_WINDOW];
     const struct cli_reply *reply = &run->cli->conn.link.parser.reply;
     if (reply->nodes[0].kind == CLI_ERROR) {
-        error_print(run, line, cli_text(reply, 0));
+        error_print(run, command.line, cli_text(reply, 0));
         return;
+    }
+    if (command.needs_all_nodes) {
+        failed_nodes_report(run, command.line);
     }
     if (!run->is_bulk) {
         cli_print(&run->out, run->cli->style, reply, NULL, 0);

@@ -237,12 +237,24 @@ class OnNodes(harness.TestCase):
             return subprocess.run([harness.MINIDB_CLI, "-p", str(self.nodes[0].port), "CLIENT",
                                    "LIST", "ON", "ALL"], capture_output=True, text=True,
                                   check=False, timeout=harness.WAIT_S)
+
+        def pipe(text, *options):
+            done = subprocess.run([harness.MINIDB_CLI, "-p", str(self.nodes[0].port), *options],
+                                  input=text, capture_output=True, text=True, check=False,
+                                  timeout=harness.WAIT_S)
+            return done.returncode, done.stderr, "last" in done.stdout
+        lines = "PING\nTIME ON ALL\nECHO last\n"
         self.assertEqual(run_cli().returncode, 0)
+        self.assertEqual(pipe(lines), (0, "", True))
         self.addCleanup(self.nodes[2].start)
         self.nodes[2].stop()
         result = run_cli()
         self.assertRegex(result.stdout, "(NOQUORUM|UNKNOWN) node n3 ")
         self.assertEqual((result.returncode, result.stderr), (1, "minidb-cli: it failed on n3\n"))
+        self.assertEqual(pipe(lines), (1, "line 2: it failed on n3\n", True))
+        self.assertEqual(pipe(lines, "-e"), (1, "line 2: it failed on n3\n", False))
+        self.assertEqual(pipe(lines, "--pipe"), (1, "command 2: it failed on n3\n", False))
+        self.assertEqual(pipe("RATELIMIT ON ALL\nECHO last\n"), (0, "", True))
 
 
 class Versions(harness.TestCase):
