@@ -222,7 +222,7 @@ static double run(struct load *load, int loop, unsigned operations, double rate)
             receive(load, events[i].data.ptr);
             heard_s = now_s();
         }
-        demand(now_s() < heard_s + PATIENCE_S, "replies are missing");
+        demand(now_s() < heard_s + (double)PATIENCE_S, "replies are missing");
     }
     return now_s() - begun_s;
 }

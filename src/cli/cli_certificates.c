@@ -230,6 +230,17 @@ static bool serial_set(X509 *certificate)
     return is_set;
 }
 
+static bool subject_set(X509 *certificate, const char *common_name)
+{
+    X509_NAME *subject = X509_NAME_new();
+    bool is_set = subject != NULL &&
+                  X509_NAME_add_entry_by_NID(subject, NID_commonName, MBSTRING_UTF8,
+                                             (const unsigned char *)common_name, -1, -1, 0) == 1 &&
+                  X509_set_subject_name(certificate, subject) == 1;
+    X509_NAME_free(subject);
+    return is_set;
+}
+
 /* Generates a key and a certificate signed by `signer`, or prints the error and returns false.  For
  * a self-signed certificate, `signer` is `out` itself. */
 static bool pair_make(const struct wanted *wanted, uint64_t days, const struct pair *signer,
@@ -241,8 +252,7 @@ static bool pair_make(const struct wanted *wanted, uint64_t days, const struct p
         own != NULL && out->key != NULL && X509_set_version(own, X509_VERSION_3) == 1 &&
         serial_set(own) && X509_gmtime_adj(X509_getm_notBefore(own), -EARLIER_S) != NULL &&
         X509_time_adj_ex(X509_getm_notAfter(own), (int)days, 0, NULL) != NULL &&
-        X509_NAME_add_entry_by_NID(X509_get_subject_name(own), NID_commonName, MBSTRING_UTF8,
-                                   (const unsigned char *)wanted->name, -1, -1, 0) == 1 &&
+        subject_set(own, wanted->name) &&
         X509_set_issuer_name(own, X509_get_subject_name(signer->certificate)) == 1 &&
         X509_set_pubkey(own, out->key) == 1 && extensions_add(own, signer->certificate, wanted) &&
         X509_sign(own, signer->key, EVP_sha256()) > 0;
@@ -324,7 +334,7 @@ static bool authority_read(struct job *job)
         return fail(certificate,
                     "does not match ca.key; restore the pair, or use another directory");
     }
-    return X509_cmp_current_time(X509_get0_notAfter(pair->certificate)) > 0 ||
+    return tls_date_is_ahead(X509_get0_notAfter(pair->certificate)) ||
            fail(certificate, "has expired: make a new authority in another directory");
 }
 

@@ -419,8 +419,9 @@ static quad logarithm_near_one(quad x)
 
 static quad exponential(quad x)
 {
-    enum { HALVINGS = 16, BEYOND_DOUBLES = 800 };
-    x = x > BEYOND_DOUBLES ? BEYOND_DOUBLES : x < -BEYOND_DOUBLES ? -BEYOND_DOUBLES : x;
+    enum { HALVINGS = 16 };
+    const quad beyond_doubles = 800;
+    x = x > beyond_doubles ? beyond_doubles : x < -beyond_doubles ? -beyond_doubles : x;
     quad result = 1;
     for (int n = 14; n > 0; n--) {
         result = 1 + result * x / (n << HALVINGS);

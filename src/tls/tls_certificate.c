@@ -49,6 +49,14 @@ int64_t tls_certificate_expiry_s(const X509 *certificate)
     return ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &fields) == 1 ? timegm(&fields) : 0;
 }
 
+bool tls_date_is_ahead(const ASN1_TIME *date)
+{
+    int days = 0;
+    int seconds = 0;
+    return ASN1_TIME_diff(&days, &seconds, /* from= */ NULL, date) == 1 &&
+           (days > 0 || seconds > 0);
+}
+
 /* Appends the certificate's subject, such as "CN=db1,O=Example". */
 static void tls_certificate_subject(const X509 *certificate, struct buffer *out)
 {

@@ -18,6 +18,8 @@ enum { TLS_ERROR_NO_USAGE = X509_V_ERR_APPLICATION_VERIFICATION };
 
 /* Returns the certificate's expiry time, in seconds since 1970. */
 int64_t tls_certificate_expiry_s(const X509 *certificate);
+/* Returns true if a certificate's date lies in the future, and false if it cannot be read. */
+bool tls_date_is_ahead(const ASN1_TIME *date);
 /* Appends the certificate's common name to `out`.  Returns false if it has none or several, or if
  * the name contains a NUL. */
 MUST_USE bool tls_certificate_common_name(const X509 *certificate, struct buffer *out);

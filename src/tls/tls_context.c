@@ -63,10 +63,10 @@ static int64_t earlier(int64_t expiry_s, const X509 *certificate)
  * valid". */
 static int dates_error(const X509 *certificate)
 {
-    if (X509_cmp_current_time(X509_get0_notBefore(certificate)) > 0) {
+    if (tls_date_is_ahead(X509_get0_notBefore(certificate))) {
         return X509_V_ERR_CERT_NOT_YET_VALID;
     }
-    bool has_expired = X509_cmp_current_time(X509_get0_notAfter(certificate)) <= 0;
+    bool has_expired = !tls_date_is_ahead(X509_get0_notAfter(certificate));
     return has_expired ? X509_V_ERR_CERT_HAS_EXPIRED : X509_V_OK;
 }
 
@@ -396,16 +396,16 @@ static uint64_t fingerprint_of(const X509 *certificate)
 static void fingerprint_note(struct tls_context *context)
 {
     STACK_OF(X509) *chain = NULL;
-    STACK_OF(X509_OBJECT) *trusted = X509_STORE_get0_objects(SSL_CTX_get_cert_store(context->ssl));
+    STACK_OF(X509) *trusted = X509_STORE_get1_all_certs(SSL_CTX_get_cert_store(context->ssl));
     (void)SSL_CTX_get0_chain_certs(context->ssl, &chain);
     context->fingerprint = fingerprint_of(SSL_CTX_get0_certificate(context->ssl));
     for (int i = 0; i < sk_X509_num(chain); i++) {
         context->fingerprint += fingerprint_of(sk_X509_value(chain, i));
     }
-    for (int i = 0; i < sk_X509_OBJECT_num(trusted); i++) {
-        context->fingerprint +=
-            fingerprint_of(X509_OBJECT_get0_X509(sk_X509_OBJECT_value(trusted, i)));
+    for (int i = 0; i < sk_X509_num(trusted); i++) {
+        context->fingerprint += fingerprint_of(sk_X509_value(trusted, i));
     }
+    sk_X509_pop_free(trusted, X509_free);
 }
 
 static bool context_load(struct tls_context *context, const struct tls_settings *settings,

@@ -190,7 +190,7 @@ static struct result jobs_run(bool waits_at_leader, const char *pop)
         CHECK(memmem(worker.answer.data, worker.answer.size, "job", 3) != NULL);
         took_ns += sim_world_now_ns(many->world) - began_ns;
     }
-    struct result result = { JOBS * 1e9 / (double)took_ns, bytes_sent(many) - before };
+    struct result result = { (double)JOBS * 1e9 / (double)took_ns, bytes_sent(many) - before };
     buffer_free(&worker.answer);
     sim_client_close(worker.client);
     many_free(many);

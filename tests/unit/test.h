@@ -83,6 +83,7 @@ static inline void test_check_eq(const char *file, int line, const char *text, u
             test_fail(__FILE__, __LINE__, #condition);                                             \
         }                                                                                          \
     } while (0)
+#define FAIL(why) test_fail(__FILE__, __LINE__, why)
 #define CHECK_EQ(a, b) test_check_eq(__FILE__, __LINE__, #a " == " #b, (uint64_t)(a), (uint64_t)(b))
 
 #define TEST_MAIN                                                                                  \

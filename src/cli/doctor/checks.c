@@ -192,7 +192,7 @@ static void clocks(struct checker *checker, const struct doctor_node *node)
     }
     double apart_ms =
         (info(checker, late, "server_time_usec") - info(checker, early, "server_time_usec")) / 1000;
-    if (apart_ms > (double)checker->facts->info_ms + CLOCKS_APART_MS_MAX) {
+    if (apart_ms > (double)checker->facts->info_ms + (double)CLOCKS_APART_MS_MAX) {
         FIND(SAY("The clock of %s is %.1f s ahead of that of %s.", late->id, apart_ms / 1000,
                  early->id),
              .advice = "Run `timedatectl set-ntp true` on each machine.");
@@ -348,8 +348,9 @@ static void certificate(struct checker *checker, const struct doctor_node *node)
     }
     for (size_t i = 0; i < ARRAY_COUNT(kinds); i++) {
         bool has_one = doctor_fact_find(&node->sheets[FROM_INFO], kinds[i].field) != NULL;
-        double days = has_one ? info(checker, node, kinds[i].field) / DAY_S : CERTIFICATE_DAYS_MIN;
-        if (days < CERTIFICATE_DAYS_MIN) {
+        double days = has_one ? info(checker, node, kinds[i].field) / (double)DAY_S
+                              : (double)CERTIFICATE_DAYS_MIN;
+        if (days < (double)CERTIFICATE_DAYS_MIN) {
             FIND(SAY("The certificate in %s %s.", kinds[i].option,
                      days > 0 ? SAY("expires in %.1f days", days) : "has expired"),
                  .advice = kinds[i].advice);
@@ -551,7 +552,8 @@ static void split(struct checker *checker, const struct doctor_node *node)
         requests += info(checker, at, "recent_requests");
         spanning += info(checker, at, "recent_requests_spanning");
     }
-    if (requests < SPANNING_REQUESTS_MIN || 100 * spanning < SPANNING_PERCENT_MIN * requests) {
+    if (requests < (double)SPANNING_REQUESTS_MIN ||
+        100 * spanning < (double)SPANNING_PERCENT_MIN * requests) {
         return;
     }
     const char *advice =

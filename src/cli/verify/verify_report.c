@@ -230,7 +230,7 @@ void verify_report(const struct verify *verify)
 static double picture_x(const struct verify *verify, uint64_t at_us)
 {
     uint64_t within_us = at_us < verify->end_us ? at_us : verify->end_us;
-    return (double)within_us * PICTURE_WIDTH / (double)(verify->end_us + 1);
+    return (double)within_us * (double)PICTURE_WIDTH / (double)(verify->end_us + 1);
 }
 
 static void draw_faults(const struct verify *verify, FILE *file)
@@ -251,14 +251,14 @@ static void draw_bars(const struct verify *verify, FILE *file)
     struct span spans[PICTURE_BARS];
     spans_fill(verify, spans, PICTURE_BARS);
     uint32_t most = spans_most(spans, PICTURE_BARS);
-    double width = (double)PICTURE_WIDTH / PICTURE_BARS;
+    double width = (double)PICTURE_WIDTH / (double)PICTURE_BARS;
     (void)fprintf(file,
                   "<text x=\"%d\" y=\"16\" text-anchor=\"end\">the highest bar: %.0f operations a "
                   "second; red: not answered</text>\n",
-                  PICTURE_WIDTH, most * 1e6 * PICTURE_BARS / (double)(verify->end_us + 1));
+                  PICTURE_WIDTH, most * 1e6 * (double)PICTURE_BARS / (double)(verify->end_us + 1));
     for (uint32_t i = 0; i < PICTURE_BARS; i++) {
-        double answered = (double)spans[i].answered * PLOT_HEIGHT / most;
-        double failed = (double)spans[i].failed * PLOT_HEIGHT / most;
+        double answered = (double)spans[i].answered * (double)PLOT_HEIGHT / most;
+        double failed = (double)spans[i].failed * (double)PLOT_HEIGHT / most;
         double bottom = PLOT_TOP + PLOT_HEIGHT;
         (void)fprintf(file,
                       "<rect class=\"answered\" x=\"%.1f\" y=\"%.1f\" width=\"%.1f\" "

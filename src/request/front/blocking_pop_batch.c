@@ -227,7 +227,7 @@ static uint32_t replies_write(struct dispatch *dispatch, const struct run *run, 
         return 0;
     }
     size_t used =
-        is_for_all ? 0 : (size_t)((char *)memchr(left.data, '\n', left.size) + 1 - left.data);
+        is_for_all ? 0 : (size_t)((const char *)memchr(left.data, '\n', left.size) + 1 - left.data);
     for (; count < run->count && used < left.size; count++) {
         const struct command *command = run->members[count].command;
         struct slice one = slice_make(left.data + used, left.size - used);

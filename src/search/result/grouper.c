@@ -70,7 +70,7 @@ void grouper_add(struct grouper *grouper, const struct cell *row)
     for (uint32_t i = 0; i < plan->key_count; i++) {
         combinations *= row[plan->keys[i]].count > 0 ? row[plan->keys[i]].count : 1;
     }
-    if (combinations > SEARCH_ROW_GROUPS_MAX) {
+    if (combinations > (double)SEARCH_ROW_GROUPS_MAX) {
         search_work_fail(
             grouper->work,
             "ERR GROUPBY puts one row into more than %d groups; group by fewer multi-value fields",

@@ -74,7 +74,8 @@ void debug_sleep_command(struct command_ctx *ctx)
         return;
     }
     double ms = seconds * 1000;
-    ctx->host->sleep(ctx->host, ms > DEBUG_SLEEP_MS_MAX ? DEBUG_SLEEP_MS_MAX : (uint64_t)ms);
+    ctx->host->sleep(ctx->host,
+                     ms > (double)DEBUG_SLEEP_MS_MAX ? DEBUG_SLEEP_MS_MAX : (uint64_t)ms);
     reply_ok(ctx->reply);
 }
 

@@ -156,7 +156,7 @@ static int base_pairs(lua_State *lua)
 static void walk_array(lua_State *lua, lua_Number first)
 {
     lua_Number steps = (lua_Number)lua_objlen(lua, 1) - first;
-    if (!(steps <= ARRAY_LENGTH_MAX)) {
+    if (!(steps <= (lua_Number)ARRAY_LENGTH_MAX)) {
         (void)luaL_error(lua, "table is too long, or position out of bounds");
     }
     script_work(engine_of(lua), lua, steps > 0 ? (size_t)steps * VALUE_BYTES : 0);

@@ -40,8 +40,9 @@ void consumer_trace(const struct consumer *consumer, const struct channel *chann
         } else {
             value_print(value, &text);
         }
-        printf("%12.3f ms  consumer at %s: %.*s\n", (double)sim_world_now_ns(consumer->world) / MS,
-               channel->node, (int)text.size, text.data);
+        printf("%12.3f ms  consumer at %s: %.*s\n",
+               (double)sim_world_now_ns(consumer->world) / (double)MS, channel->node,
+               (int)text.size, text.data);
         buffer_free(&text);
     }
 }

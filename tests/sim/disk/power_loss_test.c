@@ -265,7 +265,7 @@ static struct machine *await_candidate(const struct several *nodes, uint64_t old
         }
         wait_ms(nodes, 1);
     }
-    CHECK(!"there is no candidate");
+    FAIL("there is no candidate");
     return nodes->leader;
 }
 

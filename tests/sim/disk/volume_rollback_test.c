@@ -177,7 +177,7 @@ static void check_aside(struct scene *scene)
     boot(scene->old);
     CHECK_EQ(files_with(scene->old, DATA_ASIDE_COPYING, folder), 0);
     if (files_with(scene->old, "-fork/meta-a", folder) == 0) {
-        CHECK(!"files were set aside");
+        FAIL("no files were set aside");
         return;
     }
     struct machine *reader = machine_add(scene->nodes.world, "reader");

@@ -58,7 +58,7 @@ static void check_left(struct machine *machine, int64_t left_s)
         int64_t ms = number_of(ASK(machine, "PTTL", KEYS[i]));
         if (ms > left_s * 1000 || ms < left_s * 1000 - 3000) {
             printf("%s has %" PRId64 " ms left\n", KEYS[i], ms);
-            CHECK(!"the time a key was given");
+            FAIL("a key does not have the time that it was given");
         }
     }
 }

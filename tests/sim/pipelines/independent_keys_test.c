@@ -316,7 +316,7 @@ static void begin_split(const struct scene *scene)
         }
         pass(scene->home, MS / 20, /* until_answer= */ false);
     }
-    CHECK(!"the split never began");
+    FAIL("the split never began");
 }
 
 TEST(an_independent_pipeline_that_meets_a_split_needs_no_transaction)

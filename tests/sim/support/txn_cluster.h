@@ -35,7 +35,7 @@ static inline void key_find(const struct machine *leader, const struct machine *
             return;
         }
     }
-    CHECK(!"no such key");
+    FAIL("no such key");
 }
 
 /* What has come since the last request, or comes within so long. */
@@ -129,7 +129,7 @@ static inline void await_holder(const struct scene *scene, const struct machine 
         }
         pass(scene->coordinator, MS / 200, /* until_answer= */ false);
     }
-    CHECK(!"it never got there");
+    FAIL("it never got there");
 }
 
 static const char transfer[] = "EXEC 2 INCR %h 2 INCR %p";

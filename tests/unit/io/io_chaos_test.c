@@ -144,7 +144,7 @@ static void check_heard(const struct world *world, unsigned who, size_t size)
     CHECK_EQ(heard->size, size);
     for (size_t i = 0; i < heard->size && i < size; i++) {
         if (heard->data[i] != (char)(i * 7 + i / 251)) {
-            CHECK(!"a byte is wrong");
+            FAIL("a byte is wrong");
             return;
         }
     }

@@ -310,7 +310,7 @@ static void serve_other(struct conn *conn, const struct parsed_request *request)
     } else if (slice_equal(request->argv[0], slice_from("MODE"))) {
         int64_t mode = 0;
         CHECK(text_to_i64(request->argv[1], &mode));
-        conn_info(conn)->reply_mode = (enum conn_reply_mode)mode;
+        conn_info(conn)->reply_mode = (uint8_t)mode;
         reply_ok(reply);
     } else if (slice_equal(request->argv[0], slice_from("QUIT"))) {
         reply_ok(reply);

@@ -422,7 +422,7 @@ TEST(a_client_may_number_its_writes)
         .argc = 3,
         .argv = argv,
         .kind = REQUEST_WRITE,
-        .origin = { UINT64_MAX, 1ull << 63, 9, 9 },
+        .origin = { .node = UINT64_MAX, .boot = 1ull << 63, .seq = 9, .floor = 9 },
         .asker = asker_client((struct conn *)(void *)world, 0),
     };
     forward_send(world->nodes[0].forward, &request, world->now_ms);

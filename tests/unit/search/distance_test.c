@@ -177,7 +177,7 @@ TEST(small_vectors_have_the_distances_of_wide_ones)
 TEST(the_longest_vectors_of_bytes_do_not_overflow)
 {
     static char low[SEARCH_DIMENSIONS_MAX], high[SEARCH_DIMENSIONS_MAX];
-    double most = 255.0 * 255 * SEARCH_DIMENSIONS_MAX;
+    double most = 255.0 * 255 * (double)SEARCH_DIMENSIONS_MAX;
     memset(high, 0xFF, sizeof(high));
     CHECK(distance(space_of(VECTORS_UINT8, VECTORS_IP, sizeof(low)), high, high) == 1 - most);
     memset(low, 0x80, sizeof(low));

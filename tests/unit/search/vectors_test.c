@@ -206,7 +206,7 @@ static void check_recall(struct world *world, struct vectors_query query, double
         recall += search(world, query, NULL);
     }
     world->asked /= QUERIES;
-    CHECK(recall / QUERIES >= least);
+    CHECK(recall / (double)QUERIES >= least);
 }
 
 static void check_graph(struct world *world)

@@ -416,18 +416,19 @@ static void join_measure(struct movement *sum, struct cluster *cluster, struct r
 {
     struct cluster before = *cluster;
     cluster->members[cluster->count++] = newcomer;
-    double ideal = (double)PARTITIONS * FACTOR * newcomer.weight / weights_sum(cluster);
-    movement_add(sum, &before, cluster, ideal < PARTITIONS ? ideal : PARTITIONS);
+    double ideal = (double)PARTITIONS * (double)FACTOR * newcomer.weight / weights_sum(cluster);
+    movement_add(sum, &before, cluster, ideal < (double)PARTITIONS ? ideal : (double)PARTITIONS);
 }
 
 static void leave_measure(struct movement *sum, struct cluster *cluster, uint32_t at)
 {
     struct cluster before = *cluster;
-    double ideal = (double)PARTITIONS * FACTOR * cluster->members[at].weight / weights_sum(cluster);
+    double ideal =
+        (double)PARTITIONS * (double)FACTOR * cluster->members[at].weight / weights_sum(cluster);
     cluster->count--;
     memmove(&cluster->members[at], &cluster->members[at + 1],
             (cluster->count - at) * sizeof(cluster->members[0]));
-    movement_add(sum, &before, cluster, ideal < PARTITIONS ? ideal : PARTITIONS);
+    movement_add(sum, &before, cluster, ideal < (double)PARTITIONS ? ideal : (double)PARTITIONS);
 }
 
 static void movements_clear(void)

@@ -659,7 +659,7 @@ static unsigned append_until_full(struct model *model, struct prng *prng)
             happen(model, prng);
         }
     }
-    CHECK(!"the disk never filled, or the room never came");
+    FAIL("the disk never filled, or the room never came");
     return appended;
 }
 

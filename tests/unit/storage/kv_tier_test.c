@@ -357,7 +357,7 @@ static void refuse_splice(struct tree_observer *observer, uint64_t rank, uint64_
                           uint64_t come)
 {
     (void)observer, (void)rank, (void)gone, (void)come;
-    CHECK(!"a load is no splice");
+    FAIL("a load is no splice");
 }
 
 /* As LMOVE and BF.ADD in a script may. */

@@ -41,7 +41,7 @@ static uint64_t compare(struct items_large *zset, struct model *model)
     for (uint32_t name = 0; name < NAMES; name++) {
         struct item item;
         bool is_there = items_find(&items, slice_make(&name, sizeof(name)), &item);
-        CHECK((is_there ? item.score : MISSING) == model->scores[name]);
+        CHECK((is_there ? item.score : (double)MISSING) == model->scores[name]);
         count += is_there;
     }
     uint64_t cursors = 0;

@@ -57,7 +57,7 @@ void query_info_write(struct query_part *part, const struct index_partitions *un
         [VECTOR_BYTES] = (uint64_t)(share * (double)info.vector_bytes),
         [VECTOR_BACKLOG] = info.vector_backlog,
         [TERMS] = info.terms,
-        [UNBUILT] = is_building ? max_u64((uint64_t)((1 - progress.built) * WHOLE), 1) : 0,
+        [UNBUILT] = is_building ? max_u64((uint64_t)((1 - progress.built) * (double)WHOLE), 1) : 0,
         [LACKS_ROOM] = is_building && progress.lacks_room,
     };
     for (size_t i = 0; i < FIGURES; i++) {
