@@ -11,20 +11,20 @@
 enum rank { ALERT, STORY, DETAIL };
 
 static const struct row {
-    const char *name, *meaning;
+    const char *name, *page, *meaning;
     enum rank rank;
 } rows[] = {
-#define EVENT(name, rank, page, meaning) { #name, meaning, rank },
+#define EVENT(name, rank, page, meaning) { #name, page, meaning, rank },
 #include "io/log_events.def"
 #undef EVENT
 };
 
 static bool is_public_text(const char *key)
 {
-    static const char *const keys[] = { "node",   "leader",         "state",
-                                        "wrong",  "on_purpose",     "gaining",
-                                        "losing", "no_answer_from", "cluster_version",
-                                        "group" };
+    static const char *const keys[] = {
+        "node",           "leader",          "state", "wrong", "on_purpose", "gaining",  "losing",
+        "no_answer_from", "cluster_version", "group", "nodes", "by",         "successor"
+    };
     for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
         if (strcmp(key, keys[i]) == 0) {
             return true;
@@ -59,7 +59,8 @@ void log_recent_add(struct log_recent *recent, uint64_t now_ms, enum log_level l
     if (row == rows + ARRAY_COUNT(rows) || row->rank == DETAIL) {
         return;
     }
-    struct log_recent_event added = { now_ms, 1, level, row->name, row->meaning, "" };
+    const char *runbook = row->rank == ALERT ? row->page : NULL;
+    struct log_recent_event added = { now_ms, 1, level, row->name, row->meaning, runbook, "" };
     size_t size = 0;
     for (; fields->kind != LOG_FIELD_END; fields++) {
         size_t more =

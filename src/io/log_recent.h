@@ -23,6 +23,8 @@ struct log_recent {
         enum log_level level;
         /* The event's name and its explanation, both static strings from log_events.def. */
         const char *name, *meaning;
+        /* An alert's page of the manual, or "" if it has none.  It is NULL for other events. */
+        const char *runbook;
         /* The event's fields that are safe to publish, such as "node=n2 partitions=85". */
         char details[LOG_RECENT_DETAILS_BYTES];
     } events[LOG_RECENT_MAX];

@@ -3,7 +3,9 @@
  * (control/status/node_vitals.h) and this node's latest log events (io/log_recent.h).
  *
  *   /recent.json    nodes   {id: {age_ms, requests, errors, memory, median, p99, queue ...}}
- *                   events  [{time_ms, times, level, name, meaning, details}], newest first
+ *                   events  [{time_ms, times, level, name, meaning, details, runbook}], newest
+ *                           first; runbook is null unless the event is an alert
+ *                   manual  the option manual-url
  *   /history.json   step_ms, end_ms: when the last point ends
  *                   nodes   {id: [[requests, errors, p99, memory] or null]}, oldest first
  */
@@ -77,13 +79,19 @@ static void events_write(struct reply *reply, struct log *log)
     for (uint32_t age = 0; age < count; age++) {
         const struct log_recent_event *event =
             &recent.events[(recent.count - 1 - age) % LOG_RECENT_MAX];
-        reply_map(reply, 6);
+        reply_map(reply, 7);
         reply_field_integer(reply, "time_ms", event->time_ms);
         reply_field_integer(reply, "times", event->times);
         reply_field_text(reply, "level", log_level_name(event->level));
         reply_field_text(reply, "name", event->name);
         reply_field_text(reply, "meaning", event->meaning);
         reply_field_text(reply, "details", event->details);
+        reply_text(reply, "runbook");
+        if (event->runbook != NULL) {
+            reply_text(reply, event->runbook);
+        } else {
+            reply_null(reply);
+        }
     }
 }
 
@@ -92,7 +100,8 @@ void monitor_recent_write(struct node *node, struct buffer *out)
     struct reply reply;
     vitals_want(&node->cluster);
     reply_begin(&reply, PROTOCOL_JSON, out, slice_make(NULL, 0));
-    reply_map(&reply, 2);
+    reply_map(&reply, 3);
+    reply_field_text(&reply, "manual", node->config->manual_url);
     nodes_write(&reply, node, io_clock_ns(node->io) / NS_PER_MS, latest_write);
     events_write(&reply, node->log);
     reply_end(&reply);

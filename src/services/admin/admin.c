@@ -25,15 +25,31 @@ enum reserve_claim admin_reserve_claim(const struct command *command)
     return (command->flags & COMMAND_ADMIN) != 0 && !discovers ? RESERVE_ADMIN : RESERVE_NEUTRAL;
 }
 
+/* Appends the value of the named option, as CONFIG GET shows it. */
+static void option_write(struct host *host, const char *option, struct buffer *out)
+{
+    const char *name = NULL;
+    for (uint32_t i = 0; (name = host->options.name(i)) != NULL; i++) {
+        if (strcmp(name, option) == 0) {
+            host->options.get(host->options.config, i, out);
+        }
+    }
+}
+
+uint64_t admin_option_number(struct host *host, const char *option)
+{
+    struct buffer value = { 0 };
+    uint64_t number = 0;
+    option_write(host, option, &value);
+    bool is_number = text_to_u64(buffer_slice(&value), &number);
+    buffer_free(&value);
+    return is_number ? number : 0;
+}
+
 bool admin_has_log(struct host *host)
 {
     struct buffer value = { 0 };
-    const char *name = NULL;
-    for (uint32_t i = 0; (name = host->options.name(i)) != NULL; i++) {
-        if (strcmp(name, "appendonly") == 0) {
-            host->options.get(host->options.config, i, &value);
-        }
-    }
+    option_write(host, "appendonly", &value);
     bool has_log = !slice_equal_nocase(buffer_slice(&value), "no");
     buffer_free(&value);
     return has_log;

@@ -15,6 +15,8 @@
 enum reserve_claim admin_reserve_claim(const struct command *command);
 /* False with appendonly no: nothing is kept on disk. */
 bool admin_has_log(struct host *host);
+/* Returns the value of the node's option of that name, or 0 if it is no number. */
+uint64_t admin_option_number(struct host *host, const char *option);
 /* The newest record that is on the platter with all before it; 0: none. */
 uint64_t admin_synced_sequence(const struct host_facts *facts);
 /* A node's id as CLUSTER shows it: forty hex digits made of its number (host_member). */

@@ -17,27 +17,13 @@ static const struct {
     { "user", "rate-limit-user" },
 };
 
-static uint64_t option_of(struct host *host, const char *option)
-{
-    struct buffer value = { 0 };
-    uint64_t count = 0;
-    const char *name = NULL;
-    for (uint32_t i = 0; (name = host->options.name(i)) != NULL; i++) {
-        if (strcmp(name, option) == 0) {
-            host->options.get(host->options.config, i, &value);
-        }
-    }
-    bool is_number = text_to_u64(buffer_slice(&value), &count);
-    buffer_free(&value);
-    return is_number ? count : 0;
-}
-
 static void show(struct command_ctx *ctx)
 {
     struct host_facts facts = host_facts(ctx->host, FACTS_AT_HAND);
     reply_map(ctx->reply, ARRAY_COUNT(limits) + 1);
     for (uint32_t i = 0; i < ARRAY_COUNT(limits); i++) {
-        reply_field_integer(ctx->reply, limits[i].word, option_of(ctx->host, limits[i].option));
+        reply_field_integer(ctx->reply, limits[i].word,
+                            admin_option_number(ctx->host, limits[i].option));
     }
     reply_field_integer(ctx->reply, "refused", facts.rate_refused);
 }

@@ -4,16 +4,22 @@
 #include "services/admin/node_report_stats.h"
 
 #include "base/text.h"
+#include "services/admin/admin.h"
 #include "services/admin/safe_to_stop.h"
 #include "services/host/host.h"
 
 #include <inttypes.h>
 
-enum figure { TIME, CPU, HITS, MISSES, DISK_FREE, BACKUP_AGE, FIGURES };
+enum figure { TIME, CPU, HITS, MISSES, DISK_FREE, BACKUP_AGE, PAGE_PORT, FIGURES };
 
 static const char *const names[FIGURES] = {
-    [TIME] = "time_ms",  [CPU] = "cpu_microseconds",      [HITS] = "hits",
-    [MISSES] = "misses", [DISK_FREE] = "disk_free_bytes", [BACKUP_AGE] = "backup_age_seconds",
+    [TIME] = "time_ms",
+    [CPU] = "cpu_microseconds",
+    [HITS] = "hits",
+    [MISSES] = "misses",
+    [DISK_FREE] = "disk_free_bytes",
+    [BACKUP_AGE] = "backup_age_seconds",
+    [PAGE_PORT] = "metrics_port",
 };
 
 void report_figures_write(struct host *host, struct buffer *out)
@@ -26,6 +32,7 @@ void report_figures_write(struct host *host, struct buffer *out)
         [MISSES] = (int64_t)facts.misses,
         [DISK_FREE] = facts.checkup.disk_free_bytes,
         [BACKUP_AGE] = facts.checkup.backup_age_s,
+        [PAGE_PORT] = (int64_t)admin_option_number(host, "metrics-port"),
     };
     /* The width is fixed, so that the size of a report does not depend on its figures. */
     for (enum figure at = 0; at < FIGURES; at++) {

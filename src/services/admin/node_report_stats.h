@@ -1,6 +1,7 @@
 /*
  * node_report_stats.h — the load, disk and backup figures in a node's reply to CLUSTER REPORT
- * (safe_to_stop.h).  The status page of any member shows them for all nodes.
+ * (safe_to_stop.h).  The status page of any member shows them for all nodes.  They include the
+ * node's metrics-port, so that the pages can link to each other.
  */
 #pragma once
 

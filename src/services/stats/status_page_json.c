@@ -7,6 +7,7 @@
  *              behind_bytes, not_gaining}]
  *   partitions [[leader or -1, state, last index, node, applied index or -1, node, ...]]; terse,
  *              because there may be thousands
+ *   learners   [node]: the first partition's replicas that do not vote, for a cluster of one group
  *   moves      [{partition or -1, name, from: [node], to: [node], phase, bytes, bytes_left}]; only
  *              the first moves.  moving_partitions and waiting_partitions give the numbers that
  *              run and wait, and waiting_for the reason for waiting
@@ -81,6 +82,19 @@ static void positions_write(struct reply *reply, const char *name, const uint32_
     for (uint32_t i = 0; i < count; i++) {
         reply_integer(reply, members[i]);
     }
+}
+
+static void learners_write(struct reply *reply, struct host *host)
+{
+    struct host_partition first = host_partition(host, 0);
+    uint32_t learners[HOST_REPLICAS_MAX];
+    uint32_t count = 0;
+    for (uint32_t r = 0; r < first.replica_count; r++) {
+        if (first.replicas[r].is_learner) {
+            learners[count++] = first.replicas[r].member;
+        }
+    }
+    positions_write(reply, "learners", learners, count);
 }
 
 static void moves_write(struct reply *reply, struct host *host)
@@ -168,7 +182,7 @@ void status_write(struct host *host, const char *problem, struct buffer *out)
     reading_begin(&now, host, /* ctx= */ NULL, FACTS_ALL);
     struct reply reply;
     reply_begin(&reply, PROTOCOL_JSON, out, slice_make(NULL, 0));
-    reply_map(&reply, 19);
+    reply_map(&reply, 20);
     reply_field_text(&reply, "node", now.facts.node_id);
     reply_field_text(&reply, "version", now.facts.version);
     reply_field_text(&reply, "cluster_version", version_name(host->keyspace->cluster_version).text);
@@ -182,6 +196,7 @@ void status_write(struct host *host, const char *problem, struct buffer *out)
     standby_reply(&reply, reading_standby(&now), now.host->keyspace, now.facts.now_ms);
     nodes_write(&reply, host);
     partitions_write(&reply, host);
+    learners_write(&reply, host);
     moves_write(&reply, host);
     slow_write(&reply, &host->meter->slowlog);
     commands_write(&reply, host->meter->commands);

@@ -48,7 +48,7 @@ def document(count, trouble=False, asked=0, partitions=256, seed=1):
               "held": sum(i in row[3::2] for row in placed),
               "uptime_seconds": 0 if i in dead else 4000 * (i + 1), "self": i == 0,
               "disk": "FULL" if trouble and i == 1 else "OK", "faults": False,
-              "memory_percent": 58, "stuck": 0}
+              "memory_percent": 58, "stuck": 0, "behind_bytes": 0}
              for i, name in enumerate(names)]
     moves = [{"partition": number, "name": str(number),
               "from": [number % count], "to": [(number * 7 + 1) % count],
@@ -60,6 +60,7 @@ def document(count, trouble=False, asked=0, partitions=256, seed=1):
         "node": names[0], "version": "0.3.0", "cluster_version": "0.3", "upgrade": "",
         "trouble": "", "split": "", "time_ms": now_ms,
         "uptime_seconds": 400_000, "nodes": nodes, "partitions": placed,
+        "learners": [],
         "moves": moves if trouble else [],
         "waiting_for": "other groups move first" if trouble else "",
         "slow": [{"command": name, "microseconds": took, "part": part, "time": now_ms // 1000 - ago}
@@ -74,7 +75,7 @@ def document(count, trouble=False, asked=0, partitions=256, seed=1):
             "txn_writes": calls // 40, "txn_reads": calls // 25, "txn_groups": calls // 5,
             "txn_microseconds": calls * 110, "txn_repeats": 4 * asked, "txn_lock_waits": 70 * asked,
             "commands_processed": calls, "bytes_in": calls * 52, "bytes_out": calls * 130,
-            "groups": len(placed) if count > 3 else 1,
+            "groups": len(placed),
             "clients": 214, "errors": 3 * asked, "hits": calls * 9 // 10, "misses": calls // 10,
             "keys": 12_400_000, "dataset_bytes": 19 << 30, "memory_used": 37 << 27,
             "memory_resident": 5 << 30, "memory_limit": 5 << 30, "memory_of_machine": 16 << 30,
@@ -97,11 +98,12 @@ def recent(status):
               "median": 900, "p99": 4000, "queue": 200, "forward": 3000, "disk": 1500,
               "majority": 700, "run": 9}
     dead = [node["id"] for node in status["nodes"] if node["state"] == "DEAD"]
-    return {"nodes": {node["id"]: {**report, "age_ms": 300_000 if node["id"] in dead else 500}
+    return {"manual": "",
+            "nodes": {node["id"]: {**report, "age_ms": 300_000 if node["id"] in dead else 500}
                       for node in status["nodes"]},
             "events": [{"time_ms": status["time_ms"] - 298_000, "times": 1, "level": "warn",
                         "name": "node_dead", "meaning": "A node does not answer.",
-                        "details": f"node={name}"} for name in dead]}
+                        "details": f"node={name}", "runbook": None} for name in dead]}
 
 
 def survey(status):
@@ -112,7 +114,7 @@ def survey(status):
     syncs = {**dict.fromkeys(names, "always"), names[0]: "everysec"}
     ms = status["time_ms"] % 10**9
     figures = {name: {"time_ms": ms, "cpu_microseconds": ms * (600 if at == 0 else 200),
-                      "hits": 9 * ms, "misses": 10**6 + ms,
+                      "metrics_port": 9121, "hits": 9 * ms, "misses": 10**6 + ms,
                       "disk_free_bytes": 40 << (20 if at == 1 and dead else 30),
                       "backup_age_seconds": {0: 90_000, 1: 12}.get(at)}
                for at, name in enumerate(names)}
@@ -136,16 +138,18 @@ def history(status):
 
 
 class Server(http.server.ThreadingHTTPServer):
-    """On a port of 127.0.0.1 that the kernel chose: server.server_port."""
+    """On a port of 127.0.0.1 that the kernel chose: server.server_port.  edit(path, data) may
+    change each document; if it returns a text, that is the answer, with status 503."""
 
-    def __init__(self, *arguments):
+    def __init__(self, *arguments, edit=lambda path, data: None):
         super().__init__(("127.0.0.1", 0), Answers)
-        self.arguments, self.asked = arguments, 0
+        self.arguments, self.edit, self.asked = arguments, edit, 0
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
 
 class Answers(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
+        status = 200
         if self.path == "/":
             with open(PAGE, "rb") as file:
                 kind, text = "text/html; charset=utf-8", file.read()
@@ -154,8 +158,12 @@ class Answers(http.server.BaseHTTPRequestHandler):
             data = document(*self.server.arguments, asked=self.server.asked)
             data = {"/recent.json": recent, "/history.json": history,
                     "/survey.json": survey}.get(self.path, dict)(data)
-            kind, text = "application/json", json.dumps({"success": True, "data": data}).encode()
-        self.send_response(200)
+            if refusal := self.server.edit(self.path, data):
+                status, kind, text = 503, "text/plain", refusal.encode()
+            else:
+                kind = "application/json"
+                text = json.dumps({"success": True, "data": data}).encode()
+        self.send_response(status)
         self.send_header("Content-Type", kind)
         self.send_header("Content-Length", str(len(text)))
         self.end_headers()

@@ -95,7 +95,8 @@ class Page(harness.TestCase):
         text = look(f"http://127.0.0.1:{self.port}/")
         for words in ("None of the 16 partitions is served", "is under an injected fault",
                       "16 partitions have no majority: no answer from n2 and n3", "n2 is down",
-                      "A node does not answer node=n3", "16 partitions in 1 group"):
+                      "n3 does not answer", "16 partitions in 1 group",
+                      "nobody leads 1 of 3 voters, 2 needed 1 short of a majority"):
             self.assertIn(words, text)
 
 

@@ -336,7 +336,8 @@ class Examples(harness.TestCase):
 
 
 def look(url):
-    """The page's text in a browser, after seconds of its own time; it must not complain."""
+    """The page's text in a browser, after seconds of its own time; it must not complain.  Each
+    link's address follows its text, in brackets."""
     with tempfile.TemporaryDirectory() as directory:
         result = subprocess.run(
             ["chromium", "--headless", "--disable-gpu", "--enable-logging=stderr", "--no-first-run",
@@ -347,6 +348,7 @@ def look(url):
     complaints = [line for line in result.stderr.split("\n") if "CONSOLE" in line]
     assert (result.returncode, complaints) == (0, []), (result.returncode, complaints)
     shown = re.sub(r"<(script|style)>.*?</\1>", "", result.stdout, flags=re.S)
+    shown = re.sub(r'<a [^>]*href="([^"]*)"[^>]*>([^<]*)</a>', r"\2 [\1]", shown)
     return " ".join(re.sub("<[^>]*>", " ", shown).split())
 
 
@@ -364,7 +366,7 @@ class Page(harness.TestCase):
         self.assertIn("All 256 partitions are served", text)
         self.assertIn("as lonely sees it", text)
         self.assertRegex(text, "no known backup .* Busiest commands .* HSET 1 ")
-        self.assertIn("lonely leads 256", text)
+        self.assertIn("Replication this node has the only copy lonely leads 1 of 1 voters", text)
         self.assertNotIn("max-data", text)
 
     def test_three_and_fifty_nodes(self):

@@ -284,6 +284,15 @@ TEST(bad_flags)
              "--node-id: argument must consist of letters, digits, '.', '_' and '-'");
     bad_flag("--node-id", "..",
              "--node-id: argument must consist of letters, digits, '.', '_' and '-'");
+#define BAD_URL                                                                                    \
+    "--manual-url: argument must be an http:// or https:// address without spaces, '?', '#' or "   \
+    "'@'"
+    bad_flag("--manual-url", "git.example/minidb", BAD_URL);
+    bad_flag("--manual-url", "javascript:alert(1)//http://a", BAD_URL);
+    bad_flag("--manual-url", "https://", BAD_URL);
+    bad_flag("--manual-url", "https://git.example/a b", BAD_URL);
+    bad_flag("--manual-url", "https://git.example/?path=", BAD_URL);
+    bad_flag("--manual-url", "https://ann:secret@git.example/", BAD_URL);
 #define BAD_HOST "--host: argument must be addresses such as 127.0.0.1 or ::1, or names"
     bad_flag("--host", "10.0.0.256", BAD_HOST);
     bad_flag("--host", "10.0.0", BAD_HOST);
@@ -796,8 +805,8 @@ TEST(the_commented_file_holds_the_defaults)
         config_get_text(&defaults, at, &value);
         buffer_append_byte(&value, '\0');
         check_value(&config, config_name(at), value.data);
-        options -=
-            config.source[id] == SOURCE_FILE && config_name(at) == config_option_at(id)->name;
+        options -= config.source[id] == SOURCE_FILE &&
+                   config_name(at) == config_option_at((enum config_id)id)->name;
         buffer_free(&value);
     }
     CHECK_EQ(options, 0); /* each line set another option */
