@@ -46,7 +46,10 @@ extern "C" {
 struct minidb;
 
 struct minidb_options {
-    const char *nodes; /* host:port, several with spaces or commas; NULL: 127.0.0.1:7001 */
+    /* Each node is host:port, or the path of a Unix socket, which begins with / or ./ and has %20,
+     * %2C and %25 for a space, a comma and a percent sign.  Spaces or commas separate nodes.  NULL
+     * means 127.0.0.1:7001. */
+    const char *nodes;
     const char *user, *password; /* NULL: none */
     unsigned database;
     unsigned timeout_ms; /* of a request, with all its repetitions; 0: 10000 */

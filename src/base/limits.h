@@ -557,6 +557,9 @@ _Static_assert(RAFT_PEERS_MAX >= 2 * RAFT_VOTERS_MAX, "a joint configuration fit
 _Static_assert(RAFT_OUTBOX_MAX >= RAFT_PEERS_MAX * (RAFT_APPENDS_PER_STEP + 4),
                "one step: appends, two heartbeats, a read answer and a vote for every peer");
 
+/* The kernel allows a Unix socket no longer path. */
+enum { UNIX_SOCKET_PATH_BYTES_MAX = 107 };
+
 /* Bloom filters.  Commands meet these when they run from the log, so they are part of its format. */
 enum {
     BLOOM_BYTES_MAX = 512 << 20,      /* of all layers: a bit's number fits 32 bits */

@@ -56,6 +56,7 @@ static const char usage[] =
     "  help [command]        syntax and summary of a command; needs no server\n\n"
     "  -h, --host host       server [127.0.0.1]\n"
     "  -p, --port port       its port [7001]\n"
+    "  -s, --socket path     its Unix socket, in place of host and port\n"
     "  -u url                redis://[[user]:password@]host[:port][/database]; rediss:// for TLS\n"
     "  -a, --pass password   password; better in MINIDB_PASSWORD (or REDISCLI_AUTH), or in the\n"
     "                        file that MINIDB_PASSWORD_FILE names\n"
@@ -112,8 +113,10 @@ enum mode {
 };
 
 struct options {
-    struct slice host;     /* size 0: none */
-    uint16_t port;         /* 0: none */
+    struct slice host; /* size 0: none */
+    uint16_t port;     /* 0: none */
+    /* The Unix socket wins over host and port.  If there is none, its path is empty. */
+    struct client_node socket;
     char *password, *user; /* borrowed */
     bool is_json, is_raw, is_tty, is_resp2, last_from_stdin;
     bool is_csv, asks_password, follows_redirects, stops_at_error, has_timeout, refuses_tls;
@@ -326,6 +329,8 @@ static int value_option(struct options *options, const char *name, char *value)
         ok = options->host.size > 0;
     } else if (is_one_of(name, "-p", "--port")) {
         ok = port_parse(value, &options->port);
+    } else if (is_one_of(name, "-s", "--socket")) {
+        ok = client_node_of_socket(slice_from(value), &options->socket);
     } else if (is_one_of(name, "-a", "--pass")) {
         options->password = value;
     } else if (is_one_of(name, "--user", NULL)) {
@@ -543,7 +548,8 @@ static int options_parse(struct options *options, int argc, char **argv)
                                   : usage_error("unknown option, or its value is missing: ", word);
             }
             host_given = host_given || is_one_of(word, "-h", "--host");
-            port_given = port_given || is_one_of(word, "-p", "--port") || options->url.host != NULL;
+            port_given = port_given || is_one_of(word, "-p", "--port") ||
+                         options->url.host != NULL || options->socket.host[0] != '\0';
             at++;
         } else if (may_be_address && !host_given && is_host(argc, argv, at)) {
             options->host = client_host_bare(slice_from(word));
@@ -771,6 +777,9 @@ static void cli_setup(struct cli *cli, const struct options *options)
     cli_conn_init(&cli->conn);
     struct slice host = options->host.size > 0 ? options->host : slice_from("127.0.0.1");
     cli_conn_target(&cli->conn, host, options->port != 0 ? options->port : CLIENT_PORT_DEFAULT);
+    if (options->socket.host[0] != '\0') {
+        cli_conn_target(&cli->conn, slice_from(options->socket.host), /* port= */ 0);
+    }
     cli->conn.database = (uint32_t)options->database;
     cli->conn.wants_resp3 = !options->is_resp2;
     cli->conn.follows_redirects = options->follows_redirects;
@@ -920,7 +929,7 @@ static bool variables_apply(struct options *options)
         options->user = cli_environment_user();
     }
     bool is_plain = options->refuses_tls || (options->url.host != NULL && !options->tls.is_on);
-    return cli_environment_address(&options->host, &options->port) &&
+    return cli_environment_address(&options->host, &options->port, &options->socket) &&
            (is_plain || cli_environment_tls(&options->tls));
 }
 

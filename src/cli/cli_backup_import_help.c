@@ -19,6 +19,7 @@ static const struct {
     { RESTORE, "restore DIR", "bring a backup into a cluster of any size" },
     { IMPORT, "import FILE", "bring in an RDB file, an append-only file or an appendonlydir" },
     { IMPORT, "import HOST:PORT", "bring in a running Redis, Valkey or minidb, or its cluster" },
+    { IMPORT, "import SOCKET", "the same through its Unix socket" },
     { ALL, NULL, NULL },
     { BACKUP | IMPORT, "--follow", "go on with what changes in the source, until Ctrl-C" },
     { BACKUP, "--retain time", "with --follow: how far back a restore can go [7d]" },
@@ -71,7 +72,7 @@ static const struct {
       "  Bring some keys back into a cluster that serves:\n"
       "    minidb-cli -h db1 restore --match 'user:*' --replace /backups/monday\n",
       "BACKUP.md" },
-    { IMPORT, "import", "FILE | HOST:PORT",
+    { IMPORT, "import", "FILE | HOST:PORT | SOCKET",
       "  Load a file of Redis:\n"
       "    minidb-cli -h db1 import dump.rdb\n"
       "  Move while clients write.  After \"all is here\", stop them and press Ctrl-C:\n"

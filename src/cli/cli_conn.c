@@ -426,10 +426,12 @@ static bool redirect_take(struct cli_conn *conn, bool *out_is_ask)
     struct slice host = { NULL, 0 };
     uint16_t port = conn->port;
     if (!cli_address_split(slice_make(address, (size_t)(text.data + text.size - address)), &host,
-                           &port)) {
+                           &port) ||
+        port == 0) {
         return false;
     }
-    cli_conn_target(conn, host.size > 0 ? host : slice_from(conn->host), port);
+    const char *same_host = conn->port != 0 ? conn->host : "127.0.0.1";
+    cli_conn_target(conn, host.size > 0 ? host : slice_from(same_host), port);
     return true;
 }
 

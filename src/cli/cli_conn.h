@@ -18,6 +18,7 @@ enum { CLI_CONNECT_MS = 5000, CLI_REDIRECTS_MAX = 16 };
 
 struct cli_conn {
     char *host; /* owned */
+    /* With port 0, `host` is the path of a Unix socket. */
     uint16_t port;
     char *user, *password;     /* owned; NULL: none */
     const char *password_file; /* borrowed, and read for each login; NULL: none */
@@ -75,7 +76,7 @@ MUST_USE int cli_conn_send(struct cli_conn *conn, const struct slice *args, uint
 /* Splits "host", "host:port" or "[::1]:port".  The host may be empty; without a port, *out_port
  * stays as it is. */
 MUST_USE bool cli_address_split(struct slice text, struct slice *out_host, uint16_t *out_port);
-/* "127.0.0.1:7001" or "[::1]:7001". */
+/* "127.0.0.1:7001", "[::1]:7001" or a path. */
 void cli_conn_name(const struct cli_conn *conn, char *out, size_t size);
 
 /* A number in a map, or `missing`; a value in the text of INFO, or an empty one. */

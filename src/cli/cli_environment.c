@@ -13,6 +13,7 @@ static const char help[] = "Variables.  An option wins over its variable.  They 
                            "source of an import.\n\n"
                            "  MINIDBCLI_HOST        as -h\n"
                            "  MINIDBCLI_PORT        as -p\n"
+                           "  MINIDBCLI_SOCKET      as -s, unless an option gives a host or port\n"
                            "  MINIDBCLI_USER        as --user\n"
                            "  MINIDBCLI_TLS         yes: as --tls; no: as --no-tls\n"
                            "  MINIDBCLI_CACERT      as --cacert\n"
@@ -56,9 +57,17 @@ static bool is_one_host(const char *text)
            (colon == NULL || colon != strrchr(text, ':'));
 }
 
-bool cli_environment_address(struct slice *host, uint16_t *port)
+bool cli_environment_address(struct slice *host, uint16_t *port, struct client_node *socket)
 {
-    const char *text = variable("MINIDBCLI_HOST");
+    if (socket->host[0] != '\0') {
+        return true;
+    }
+    const char *text = variable("MINIDBCLI_SOCKET");
+    if (host->size == 0 && *port == 0 && text != NULL) {
+        return client_node_of_socket(slice_from(text), socket) ||
+               refuse("MINIDBCLI_SOCKET", "a path of at most 107 bytes");
+    }
+    text = variable("MINIDBCLI_HOST");
     if (host->size == 0 && text != NULL) {
         if (!is_one_host(text)) {
             return refuse("MINIDBCLI_HOST", "one host name or address, without a port");

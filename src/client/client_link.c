@@ -13,6 +13,7 @@
 #include <poll.h>
 #include <stdio.h>
 #include <sys/socket.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 enum { RECEIVE_BYTES = 64 << 10 };
@@ -87,10 +88,34 @@ static bool address_try(struct client_link *link)
     return false;
 }
 
+/* Connects to a Unix socket, which succeeds or fails at once. */
+static bool path_try(struct client_link *link, const char *path)
+{
+    struct sockaddr_un address = { .sun_family = AF_UNIX };
+    size_t size = strlen(path);
+    if (size >= sizeof(address.sun_path)) {
+        failed(link, strerror(ENAMETOOLONG));
+        return false;
+    }
+    memcpy(address.sun_path, path, size);
+    link->fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (link->fd >= 0 &&
+        connect(link->fd, (const struct sockaddr *)&address, sizeof(address)) == 0) {
+        return true;
+    }
+    failed(link, errno == EAGAIN ? "too many connections wait for the server" : strerror(errno));
+    socket_close(link);
+    return false;
+}
+
 bool client_link_open(struct client_link *link, const char *host, uint16_t port)
 {
     client_link_close(link);
     (void)snprintf(link->host, sizeof(link->host), "%s", host);
+    link->is_unix = port == 0;
+    if (link->is_unix) {
+        return path_try(link, host);
+    }
     char service[TEXT_I64_BYTES_MAX];
     service[text_from_u64(port, service)] = '\0';
     struct addrinfo hints = { .ai_socktype = SOCK_STREAM, .ai_family = AF_UNSPEC };
@@ -122,7 +147,7 @@ static enum client_link_state socket_connected(struct client_link *link)
 enum client_link_state client_link_connected(struct client_link *link)
 {
     enum client_link_state state = link->stream == NULL ? socket_connected(link) : CLIENT_LINK_UP;
-    if (state == CLIENT_LINK_UP && link->tls != NULL) {
+    if (state == CLIENT_LINK_UP && link->tls != NULL && !link->is_unix) {
         state = link->tls->connected(link);
     }
     if (state == CLIENT_LINK_UP) {
@@ -142,7 +167,7 @@ bool client_link_try_next(struct client_link *link, int error)
                      ? "the TLS handshake timed out; check that the port speaks TLS"
                      : strerror(error));
     socket_close(link);
-    link->tried = link->tried->ai_next;
+    link->tried = link->is_unix ? NULL : link->tried->ai_next;
     return address_try(link);
 }
 

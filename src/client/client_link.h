@@ -17,6 +17,8 @@ struct client_link {
     /* The host's resolved addresses and the one being tried.  Both are set only while
      * connecting. */
     struct addrinfo *found, *tried;
+    /* True if the link goes to a Unix socket, where it never speaks TLS. */
+    bool is_unix;
     struct cli_parser parser;
     /* True if the parser still holds the reply that client_link_next returned last. */
     bool has_reply;
@@ -40,7 +42,7 @@ struct client_link {
 void client_link_init(struct client_link *link);
 void client_link_free(struct client_link *link);
 /* Starts connecting to the host, and returns false if that fails at once.  The DNS lookup may
- * block. */
+ * block.  With port 0, `host` is the path of a Unix socket. */
 MUST_USE bool client_link_open(struct client_link *link, const char *host, uint16_t port);
 enum client_link_state { CLIENT_LINK_UP, CLIENT_LINK_NOT_YET, CLIENT_LINK_FAILED };
 enum client_link_state client_link_connected(struct client_link *link);

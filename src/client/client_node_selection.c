@@ -3,19 +3,75 @@
  */
 #include "client/client_node_selection.h"
 
+#include "base/limits.h"
 #include "base/mem.h"
 #include "base/text.h"
 
+#include <ctype.h>
 #include <stdio.h>
+#include <stdlib.h>
+
+/* Writes a path with escapes for the bytes that would split it in a list of addresses. */
+static void path_write(const char *path, char *out, size_t size)
+{
+    size_t at = 0;
+    out[0] = '\0';
+    for (; *path != '\0' && at < size; path++) {
+        unsigned char byte = (unsigned char)*path;
+        bool is_plain = byte > ' ' && byte != ',' && byte != '%';
+        at += (size_t)snprintf(out + at, size - at, is_plain ? "%c" : "%%%02X", byte);
+    }
+}
+
+static bool path_parse(struct slice text, struct client_node *out)
+{
+    *out = (struct client_node){ .port = 0 };
+    for (size_t at = 0, size = 0; at < text.size; at++, size++) {
+        char byte = text.data[at];
+        if (byte == '%') {
+            if (text.size - at < 3 || isxdigit((unsigned char)text.data[at + 1]) == 0 ||
+                isxdigit((unsigned char)text.data[at + 2]) == 0) {
+                return false;
+            }
+            byte = (char)strtol((char[]){ text.data[at + 1], text.data[at + 2], '\0' }, NULL, 16);
+            at += 2;
+        }
+        if (byte == '\0' || size == UNIX_SOCKET_PATH_BYTES_MAX) {
+            return false;
+        }
+        out->host[size] = byte;
+    }
+    return true;
+}
+
+bool client_address_is_path(struct slice text)
+{
+    return slice_begins(text, "/") || slice_begins(text, "./");
+}
+
+bool client_node_of_socket(struct slice file, struct client_node *out)
+{
+    *out = (struct client_node){ .port = 0 };
+    int size = snprintf(out->host, sizeof(out->host), "%s%.*s",
+                        client_address_is_path(file) ? "" : "./", (int)file.size, file.data);
+    return file.size > 0 && size <= UNIX_SOCKET_PATH_BYTES_MAX;
+}
 
 void client_node_name(const char *host, uint16_t port, char *out, size_t size)
 {
+    if (port == 0) {
+        path_write(host, out, size);
+        return;
+    }
     bool is_v6 = strchr(host, ':') != NULL;
     (void)snprintf(out, size, is_v6 ? "[%s]:%u" : "%s:%u", host, (unsigned)port);
 }
 
 bool client_node_parse(struct slice text, uint16_t port, struct client_node *out)
 {
+    if (client_address_is_path(text)) {
+        return path_parse(text, out);
+    }
     const char *colon = text.size > 0 ? memrchr(text.data, ':', text.size) : NULL;
     struct slice host = text;
     uint64_t number = port;
@@ -120,12 +176,12 @@ static void learned_forget(struct client_nodes *nodes, const struct client_nodes
     nodes->at = at;
 }
 
-/* Returns true for a loopback or wildcard address, which a node reports if it listens locally or on
- * all interfaces. */
+/* Returns true for a Unix socket, and for a loopback or wildcard address, which a node reports if
+ * it listens locally or on all interfaces. */
 static bool means_here(const struct client_node *node)
 {
     static const char *const names[] = { "localhost", "0.0.0.0", "::", "::1" };
-    bool is_here = strncmp(node->host, "127.", 4) == 0;
+    bool is_here = node->port == 0 || strncmp(node->host, "127.", 4) == 0;
     for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
         is_here |= strcmp(node->host, names[i]) == 0;
     }
@@ -135,7 +191,7 @@ static bool means_here(const struct client_node *node)
 static bool named_parse(const struct client_nodes *nodes, struct slice address,
                         struct client_node *out)
 {
-    return client_node_parse(address, CLIENT_PORT_DEFAULT, out) &&
+    return client_node_parse(address, CLIENT_PORT_DEFAULT, out) && out->port != 0 &&
            (!means_here(out) || means_here(&nodes->list[nodes->at]));
 }
 

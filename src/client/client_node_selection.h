@@ -23,6 +23,7 @@ enum {
 };
 
 struct client_node {
+    /* With port 0, this is the path of a Unix socket. */
     char host[CLIENT_HOST_BYTES_MAX];
     uint16_t port;
     bool is_given;
@@ -41,10 +42,16 @@ struct client_nodes {
     uint32_t at;
 };
 
-/* Parses one "host:port" address, and returns false if it is invalid.  `port` is the default port;
- * 0 makes the port mandatory. */
+/* Returns true if an address is the path of a Unix socket, which begins with "/" or "./". */
+bool client_address_is_path(struct slice text);
+/* Parses one address, which is "host:port" or a path with %XX escapes, and returns false if it is
+ * invalid.  `port` is a host's default port; 0 makes the port mandatory. */
 MUST_USE bool client_node_parse(struct slice text, uint16_t port, struct client_node *out);
-/* Formats a node's address, as in "127.0.0.1:7001" or "[::1]:7001". */
+/* Makes a node of the socket at a file name, which may be relative and has no escapes.  Returns
+ * false if the name is empty or too long. */
+MUST_USE bool client_node_of_socket(struct slice file, struct client_node *out);
+/* Formats a node's address as client_node_parse reads it: "127.0.0.1:7001", "[::1]:7001" or
+ * "/run/my%20db.sock". */
 void client_node_name(const char *host, uint16_t port, char *out, size_t size);
 
 /* Returns the host without its brackets, so "[::1]" becomes "::1".  It is inline because the TLS
@@ -55,14 +62,15 @@ static inline struct slice client_host_bare(struct slice host)
     return has_brackets ? slice_make(host.data + 1, host.size - 2) : host;
 }
 
-/* Adds the user's addresses ("host:port", "host" or "[::1]:7001"), separated by spaces or commas.
- * Returns false if one is invalid or there are none. */
+/* Adds the user's addresses ("host:port", "host", "[::1]:7001" or a path), separated by spaces or
+ * commas.  Returns false if one is invalid or there are none. */
 MUST_USE bool client_nodes_give(struct client_nodes *nodes, struct slice text);
 void client_nodes_copy(struct client_nodes *to, const struct client_nodes *from);
 void client_nodes_free(struct client_nodes *nodes);
 
 /* Returns true if an address that the current node reports is usable.  A local address counts only
- * if that node was itself reached locally, since it would otherwise lead to another database. */
+ * if that node was itself reached locally, since it would otherwise lead to another database.  A
+ * path never counts. */
 bool client_nodes_believes(const struct client_nodes *nodes, struct slice address);
 void client_nodes_learn(struct client_nodes *nodes, struct slice address);
 /* Replaces the learned nodes with those in a reply to NODES. */

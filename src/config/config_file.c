@@ -82,7 +82,6 @@ struct reading {
     struct config_redis_notes notes;
     bool is_redis;      /* it has settings that only Redis has */
     bool saves_nothing; /* save "" */
-    bool has_socket;    /* unixsocket with a path */
     /* The main file's own options are only noted, so `config` gets what the included files give. */
     bool skips_main;
     /* An included file sets the option. */
@@ -161,8 +160,6 @@ static bool value_assign(struct reading *reading, int id, struct slice name, str
 {
     if (config_name_equal(name, "save")) {
         reading->saves_nothing = value.size == 0;
-    } else if (config_name_equal(name, "unixsocket")) {
-        reading->has_socket = value.size > 0;
     }
     if (id >= 0) {
         reading->is_included[id] |= reading->depth > 0;
@@ -375,19 +372,11 @@ static void overrides_note(const struct reading *reading, struct config *config)
     }
 }
 
-/* What the lines say together.  Redis listens to no port where there is only a socket.  It keeps
- * snapshots where 'appendonly' is no and 'save' does not say otherwise: its users do not expect to
- * lose everything. */
+/* What the lines say together.  Redis keeps snapshots where 'appendonly' is no and 'save' does not
+ * say otherwise: its users do not expect to lose everything. */
 static bool reading_end(struct reading *reading)
 {
     struct config *config = reading->config;
-    if (reading->has_socket && config->port == 0 && config->tls_port == 0 &&
-        config->source[CONFIG_ID_port] == SOURCE_FILE) {
-        buffer_append_text(reading->error, reading->wrong > 0 ? "\n" : "");
-        buffer_append_text(reading->error, "port 0 with unixsocket: there are no Unix sockets, and "
-                                           "port 0 would open any free port");
-        reading->wrong++;
-    }
     if (reading->is_redis && !reading->saves_nothing && !config->appendonly &&
         config->source[CONFIG_ID_appendonly] == SOURCE_FILE) {
         config->appendonly = true;

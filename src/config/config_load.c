@@ -9,6 +9,7 @@
 
 #include "base/key_patterns.h"
 #include "base/trim_bom_and_newlines.h"
+#include "config/config_unix_socket.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -403,5 +404,6 @@ enum config_outcome config_load(int argc, char **argv, char **environment, struc
     }
     data_dir_derive(config);
     redeliver_warn(config);
+    config_unix_socket_settle(config);
     return config_check(config, error) ? outcome : CONFIG_BAD;
 }

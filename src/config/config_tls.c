@@ -24,7 +24,7 @@ bool config_has_tls(const struct config *config)
 
 bool config_has_plain_port(const struct config *config)
 {
-    return config->port != 0 || config->tls_port == 0;
+    return config->port != 0 || (config->tls_port == 0 && config->unixsocket[0] == '\0');
 }
 
 uint16_t config_client_port(const struct config *config)
@@ -40,7 +40,7 @@ enum io_tls_mode config_cluster_tls(const struct config *config)
 
 bool config_demands_certificates(const struct config *config)
 {
-    return !config_has_plain_port(config) && config->tls_auth_clients == TLS_VERIFY_YES;
+    return config->port == 0 && config->tls_port != 0 && config->tls_auth_clients == TLS_VERIFY_YES;
 }
 
 /* ── consistency checks ──────────────────────────────────────────────────────────────────────── */

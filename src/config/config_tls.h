@@ -9,16 +9,16 @@
 
 /* Returns true if any port uses TLS.  Otherwise the remaining tls- options are ignored. */
 bool config_has_tls(const struct config *config);
-/* Returns true if clients can connect without TLS, which is the case unless `port` is 0 and
- * tls-port is set. */
+/* Returns true if clients can connect over TCP without TLS, which is the case unless `port` is 0
+ * and tls-port or unixsocket is set. */
 bool config_has_plain_port(const struct config *config);
 /* Returns the port that is announced to clients: `port` if it is open (it accepts TLS too), and
- * otherwise tls-port. */
+ * otherwise tls-port, which may be 0. */
 uint16_t config_client_port(const struct config *config);
 /* Returns the TLS mode for links between nodes, from tls-cluster, or from tls-replication if that
  * is off. */
 enum io_tls_mode config_cluster_tls(const struct config *config);
-/* Returns true if every client must present a TLS certificate. */
+/* Returns true if every client on TCP must present a TLS certificate. */
 bool config_demands_certificates(const struct config *config);
 
 /* Checks that the tls- options are consistent, without reading any file.  Returns false and appends

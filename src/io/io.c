@@ -106,6 +106,14 @@ int io_listen(struct io *io, const char *host, uint16_t port, void *owner,
     return io->backend->listen(io, host, port, owner, out_socket);
 }
 
+int io_listen_unix(struct io *io, const struct io_unix_options *options, void *owner,
+                   struct io_socket **out_socket)
+{
+    return io->backend->listen_unix != NULL
+               ? io->backend->listen_unix(io, options, owner, out_socket)
+               : -EAFNOSUPPORT;
+}
+
 int io_connect(struct io *io, const char *host, uint16_t port, void *owner,
                struct io_socket **out_socket)
 {

@@ -100,6 +100,18 @@ void io_wake(struct io *io);
  * 0: the kernel chooses.  *out_socket is written on success; events carry `owner`. */
 MUST_USE int io_listen(struct io *io, const char *host, uint16_t port, void *owner,
                        struct io_socket **out_socket);
+struct io_unix_options {
+    const char *path;
+    /* The file gets the group with this name or number.  With "" it keeps the process's. */
+    const char *group;
+    /* The file gets these permissions.  With 0 the umask decides. */
+    uint32_t mode;
+};
+/* Listens on a Unix socket, whose file io_close removes.  It replaces a stale socket, but fails
+ * with -EADDRINUSE if the socket answers, and with -ENOTSOCK if the file is of another kind.
+ * -ESRCH means that there is no such group. */
+MUST_USE int io_listen_unix(struct io *io, const struct io_unix_options *options, void *owner,
+                            struct io_socket **out_socket);
 /* Begins to connect to an address or a name; IO_EVENT_CONNECT follows.  -EAGAIN: the name is being
  * looked up, try again in a moment; -ENXIO: nobody knows it. */
 MUST_USE int io_connect(struct io *io, const char *host, uint16_t port, void *owner,
@@ -131,7 +143,8 @@ struct io_unacked io_socket_unacked(struct io *io, struct io_socket *socket);
 void io_socket_shut_down(struct io *io, struct io_socket *socket);
 /* Closes at once.  No event about this socket is handed out afterwards. */
 void io_close(struct io *io, struct io_socket *socket);
-/* Writes "ip:port" of the local or the remote end (NUL-terminated, cut to size). */
+/* Writes "ip:port" of the local or the remote end (NUL-terminated, cut to size).  Both ends of
+ * a Unix socket are "path:0". */
 void io_socket_name(struct io *io, struct io_socket *socket, bool remote, char *out, size_t size);
 /* Local port (what the kernel chose for port 0), or 0. */
 uint16_t io_socket_port(struct io *io, struct io_socket *socket);
@@ -151,6 +164,7 @@ enum io_role {
     IO_ROLE_NONE,
     IO_ROLE_CLIENT,
     IO_ROLE_CLIENT_TLS,
+    IO_ROLE_CLIENT_UNIX,
     IO_ROLE_MONITOR,
     IO_ROLE_NODE,
     IO_ROLES,

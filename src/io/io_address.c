@@ -6,8 +6,10 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/in.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/un.h>
 
 int io_address_parse(const char *host, uint16_t port, struct io_address *out_address)
 {
@@ -27,8 +29,30 @@ int io_address_parse(const char *host, uint16_t port, struct io_address *out_add
     return -EINVAL;
 }
 
+/* Writes "path:0" as one word, which ends with a port like every address.  A path that is too long
+ * loses its beginning. */
+static void path_print(const struct io_address *address, char *out, size_t size)
+{
+    struct sockaddr_un local;
+    memcpy(&local, &address->storage, sizeof(local));
+    size_t length = strnlen(local.sun_path, sizeof(local.sun_path));
+    bool is_cut = length + sizeof(":0") > size && size > sizeof("...:0");
+    size_t kept = is_cut ? size - sizeof("...:0") : length;
+    (void)snprintf(out, size, "%s%.*s:0", is_cut ? "..." : "", (int)kept,
+                   local.sun_path + length - kept);
+    for (char *at = out; *at != '\0'; at++) {
+        if ((unsigned char)*at <= ' ' || (unsigned char)*at > '~') {
+            *at = '?';
+        }
+    }
+}
+
 void io_address_print(const struct io_address *address, char *out, size_t size)
 {
+    if (address->storage.ss_family == AF_UNIX) {
+        path_print(address, out, size);
+        return;
+    }
     char host[INET6_ADDRSTRLEN] = "?";
     if (address->storage.ss_family == AF_INET6) {
         struct sockaddr_in6 v6;

@@ -37,6 +37,9 @@ struct io_backend {
     void (*wake)(struct io *io);
     int (*listen)(struct io *io, const char *host, uint16_t port, void *owner,
                   struct io_socket **out_socket);
+    /* This is NULL on a machine without Unix sockets. */
+    int (*listen_unix)(struct io *io, const struct io_unix_options *options, void *owner,
+                       struct io_socket **out_socket);
     int (*connect)(struct io *io, const char *host, uint16_t port, void *owner,
                    struct io_socket **out_socket);
     void (*socket_own)(struct io *io, struct io_socket *socket, void *owner);

@@ -598,6 +598,12 @@ static int chaos_listen(struct io *io, const char *host, uint16_t port, void *ow
     return io_listen(io->inner, host, port, owner, out_socket);
 }
 
+static int chaos_listen_unix(struct io *io, const struct io_unix_options *options, void *owner,
+                             struct io_socket **out_socket)
+{
+    return io_listen_unix(io->inner, options, owner, out_socket);
+}
+
 static int chaos_connect(struct io *io, const char *host, uint16_t port, void *owner,
                          struct io_socket **out_socket)
 {
@@ -720,6 +726,7 @@ static const struct io_backend chaos_backend = {
     .poll = chaos_poll,
     .wake = io_passthrough_wake,
     .listen = chaos_listen,
+    .listen_unix = chaos_listen_unix,
     .connect = chaos_connect,
     .socket_own = chaos_socket_own,
     .socket_role = chaos_socket_role,

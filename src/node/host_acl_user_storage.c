@@ -7,6 +7,7 @@
  */
 #include "config/config.h"
 #include "config/config_tls.h"
+#include "config/config_unix_socket.h"
 #include "io/io.h"
 #include "io/log.h"
 #include "meta/user_list.h"
@@ -158,7 +159,8 @@ static const char *open_door(const struct node *node, const struct config *confi
     if (is_local || config->insecure || config->requirepass[0] != '\0') {
         return NULL;
     }
-    if (user->is_on && user->needs_no_password && !config_demands_certificates(config)) {
+    if (user->is_on && user->needs_no_password && config_has_tcp_clients(config) &&
+        !config_demands_certificates(config)) {
         return "other machines can reach this node, and the user `default` would need no password: "
                "give it one, switch it off, or set insecure yes";
     }

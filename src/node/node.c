@@ -12,6 +12,7 @@
 #include "changes/backlog_file.h"
 #include "changes/changes.h"
 #include "chaos/faults.h"
+#include "config/config_unix_socket.h"
 #include "control/health/gossip.h"
 #include "control/loop/lifecycle.h"
 #include "control/loop/member_role.h"
@@ -622,7 +623,11 @@ void node_tell_readiness(struct node *node)
     char state[READINESS_REASON_BYTES + 32];
     const char *head = has_started ? "READY=1\n" : "";
     if (is_ready) {
-        (void)snprintf(state, sizeof(state), "%sSTATUS=serving on port %u%s", head, node_port(node),
+        char place[24] = "its Unix socket";
+        if (!config_needs_unix_socket(node->config)) {
+            (void)snprintf(place, sizeof(place), "port %u", node_port(node));
+        }
+        (void)snprintf(state, sizeof(state), "%sSTATUS=serving on %s%s", head, place,
                        node->cluster.meta.is_clustered ? ", member of a cluster" : "");
     } else {
         (void)snprintf(state, sizeof(state), "%sSTATUS=not ready: %s", head, reason);

@@ -29,6 +29,7 @@
 #include "node/lost_log_write_detector.h"
 #include "node/node_disk_tier.h"
 #include "node/node_loading.h"
+#include "node/node_unix_socket.h"
 #include "partition/recovery/recovery.h"
 #include "repair/anti_entropy/verify.h"
 #include "request/exec/block/block.h"
@@ -284,7 +285,8 @@ int node_listen(struct node *node, char *error, size_t error_size)
             listening_log(node, kind, host);
         }
     }
-    return monitor_listen(node, error, error_size);
+    int status = node_unix_socket_listen(node, error, error_size);
+    return status < 0 ? status : monitor_listen(node, error, error_size);
 }
 
 /* A newcomer listens for clients when it is welcomed.  That it will not be able to is better said
@@ -312,7 +314,7 @@ static int probe_clients_ports(struct node *node, char *error, size_t error_size
             status = probe_port(node, port_of(config, kind), error, error_size);
         }
     }
-    return status;
+    return status < 0 ? status : node_unix_socket_probe(node, error, error_size);
 }
 
 static void make_run_id(struct node *node)

@@ -35,7 +35,14 @@ def encode(*words):
 
 class Client:
     def __init__(self, port, timeout_s=WAIT_S):
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout_s)
+        """port: or the path of a Unix socket."""
+        if isinstance(port, str):
+            with socket.socket(socket.AF_UNIX) as attempt:
+                attempt.settimeout(timeout_s)
+                attempt.connect(port)
+                self.socket = attempt.dup()
+        else:
+            self.socket = socket.create_connection(("127.0.0.1", port), timeout_s)
         self.file = self.socket.makefile("rb")
 
     def limit_receive_buffer(self):

@@ -307,9 +307,17 @@ static bool takes_only_tls(struct checker *checker, const struct doctor_node *no
     return !option_is(checker, node, "tls-port", "0") && option_is(checker, node, "port", "0");
 }
 
+static bool has_only_socket(struct checker *checker, const struct doctor_node *node)
+{
+    return option_is(checker, node, "port", "0") && option_is(checker, node, "tls-port", "0") &&
+           !option_is(checker, node, "unixsocket", "") &&
+           option_is(checker, node, "slot-port", "0") &&
+           option_is(checker, node, "replica-port", "0");
+}
+
 static void tls_clients(struct checker *checker, const struct doctor_node *node)
 {
-    if (!takes_only_tls(checker, node)) {
+    if (!takes_only_tls(checker, node) && !has_only_socket(checker, node)) {
         FIND("Clients can connect without TLS.",
              .advice = "Run `minidb-cli certificates DIR NAME...`, restart with a `tls-port`, and "
                        "once all clients use TLS, with `port 0`.");

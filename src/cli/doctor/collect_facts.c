@@ -91,8 +91,8 @@ static const struct question {
     void (*take)(struct part part);
 } questions[] = {
     { "INFO everything checkup ON ALL", FROM_INFO, FROM_INFO, info_take },
-    { "CONFIG GET seed announce-host redeliver " DOCTOR_PUBLIC_OPTIONS " ON ALL", FROM_OPTIONS,
-      FROM_OPTIONS, pairs_take },
+    { "CONFIG GET seed announce-host redeliver unixsocket " DOCTOR_PUBLIC_OPTIONS " ON ALL",
+      FROM_OPTIONS, FROM_OPTIONS, pairs_take },
     { "CLUSTER REPORT ON ALL", FROM_ALIKE, FROM_ALIKE, report_take },
     { "CLUSTER SPANNING ON ALL", FROM_INDEPENDENT, FROM_TAG, spanning_take },
     { "CONFIG GET CLUSTER *", FROM_SETTINGS, FROM_SETTINGS, pairs_take },

@@ -293,7 +293,16 @@ int cli_import_run(struct cli *cli, const struct cli_move_options *options, cons
                       "--source-user, MINIDB_SOURCE_PASSWORD, --source-tls and --databases\n");
         return EXIT_FAILURE;
     }
-    if (!is_file && client_node_parse(slice_from(from), 0, &source)) {
+    /* A standby that restarts while its source's socket is gone knows other nodes. */
+    bool is_socket = is_file
+                         ? S_ISSOCK(about.st_mode)
+                         : options->state_dir != NULL && client_address_is_path(slice_from(from));
+    if (is_socket && client_node_of_socket(slice_from(from), &source)) {
+        char name[CLIENT_HOST_BYTES_MAX + 16];
+        client_node_name(source.host, source.port, name, sizeof(name));
+        return import_redis_run(cli, options, name);
+    }
+    if (!is_file && client_node_parse(slice_from(from), 0, &source) && source.port != 0) {
         return import_redis_run(cli, options, from);
     }
     if (options->with_users || options->with_settings) {

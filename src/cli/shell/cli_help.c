@@ -355,6 +355,7 @@ static const char usage[] =
     "help @<group>      the commands of a group: help @string\n"
     "<tab>              completes commands and subcommands\n"
     "connect host port  talks to another server\n"
+    "connect /path      does so through a Unix socket\n"
     "clear              clears the screen\n"
     "quit               ends (as Ctrl-D does; Ctrl-C drops the line)\n\ngroups:";
 

@@ -304,8 +304,15 @@ static uint32_t sampled_add_others(struct sampled *all, const struct walk *walk)
         struct slice address = cli_text(nodes, cli_map_find(nodes, row, "address"));
         struct slice host = { NULL, 0 };
         uint16_t port = 0;
-        if (nodes->nodes[cli_map_find(nodes, row, "self")].integer != 0 ||
-            !cli_address_split(address, &host, &port) || port == 0) {
+        if (nodes->nodes[cli_map_find(nodes, row, "self")].integer != 0) {
+            continue;
+        }
+        if (!cli_address_split(address, &host, &port) || port == 0) {
+            /* The first field of a row of NODES is the node's id. */
+            struct slice id = cli_text(nodes, row + 2);
+            (void)fprintf(stderr,
+                          "minidb-cli: the clients of %.*s are not counted: it has no port\n",
+                          (int)id.size, id.data);
             continue;
         }
         struct cli_conn other;

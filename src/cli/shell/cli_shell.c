@@ -305,10 +305,12 @@ static void connect_run(struct shell *shell)
     uint64_t port = CLIENT_PORT_DEFAULT;
     bool ok = args->count == 2 || (args->count == 3 && text_to_u64(args->items[2], &port));
     if (!ok || port == 0 || port > UINT16_MAX) {
-        printf("usage: connect host [port]\n");
+        printf("usage: connect host [port], or connect /path/of/socket\n");
         return;
     }
-    cli_conn_target(&shell->cli->conn, client_host_bare(args->items[1]), (uint16_t)port);
+    bool is_socket = args->count == 2 && client_address_is_path(args->items[1]);
+    cli_conn_target(&shell->cli->conn, client_host_bare(args->items[1]),
+                    is_socket ? 0 : (uint16_t)port);
     (void)shell_connect(shell, /* is_again= */ true);
 }
 

@@ -50,8 +50,9 @@ void cli_retry_client_send(struct cli_retry_client *peer)
         cli_conn_close(conn);
         return;
     }
-    (void)snprintf(conn->error, sizeof(conn->error), "%s:%u does not answer", conn->host,
-                   conn->port);
+    char name[CLIENT_HOST_BYTES_MAX + 16];
+    cli_conn_name(conn, name, sizeof(name));
+    (void)snprintf(conn->error, sizeof(conn->error), "%s does not answer", name);
     for (struct slice left = buffer_slice(&peer->request); left.size > 0;) {
         int64_t sent = socket_await(peer, POLLOUT) ? client_link_send(&conn->link, left) : -1;
         if (sent < 0) {

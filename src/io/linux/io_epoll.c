@@ -44,6 +44,7 @@
 #include "io/linux/io_machine_info.h"
 #include "io/linux/io_socket_create.h"
 #include "io/linux/io_systemd_notify.h"
+#include "io/linux/io_unix_listener.h"
 #include "io/linux/io_worker.h"
 
 #include <errno.h>
@@ -92,7 +93,10 @@ struct io_socket {
     bool recv_paused;
     bool recv_ended;  /* end of stream or an error was handed out */
     bool send_wanted; /* a short send: SEND_READY is owed */
+    bool is_unix;
     void *owner;
+    /* A Unix listener owns its file.  Other sockets have NULL. */
+    struct io_unix_file *file;
     struct io_socket *previous; /* in epoll_io.listeners, .connections or .closed */
     struct io_socket *next;
 };
@@ -432,6 +436,7 @@ static bool accept_next(struct epoll_io *epoll, struct io_socket *listener, stru
         }
         if (error == 0) {
             socket->recv_paused = true; /* until it has an owner */
+            socket->is_unix = listener->is_unix;
             *out = (struct io_event){ .kind = IO_EVENT_ACCEPT,
                                       .owner = listener->owner,
                                       .socket = socket };
@@ -656,6 +661,25 @@ static int epoll_listen(struct io *io, const char *host, uint16_t port, void *ow
     return result;
 }
 
+static int epoll_listen_unix(struct io *io, const struct io_unix_options *options, void *owner,
+                             struct io_socket **out_socket)
+{
+    struct io_unix_file *file = NULL;
+    int fd = io_make_unix_listener(options, &file);
+    if (fd < 0) {
+        return fd;
+    }
+    int result = socket_register(epoll_from(io), fd, SOCKET_LISTENING, EPOLLIN, out_socket);
+    if (result < 0) {
+        io_unix_file_remove(file);
+        return result;
+    }
+    (*out_socket)->owner = owner;
+    (*out_socket)->is_unix = true;
+    (*out_socket)->file = file;
+    return 0;
+}
+
 static int epoll_connect(struct io *io, const char *host, uint16_t port, void *owner,
                          struct io_socket **out_socket)
 {
@@ -791,6 +815,7 @@ static void epoll_close(struct io *io, struct io_socket *socket)
     struct epoll_io *epoll = epoll_from(io);
     ASSERT(socket->state != SOCKET_CLOSED);
     list_remove(socket_list(epoll, socket), socket);
+    io_unix_file_remove(socket->file);
     if (socket->state != SOCKET_DETACHED) {
         (void)close(socket->fd); /* leaves the epoll set with its last descriptor */
     }
@@ -825,7 +850,8 @@ static void epoll_socket_name(struct io *io, struct io_socket *socket, bool remo
                               size_t size)
 {
     (void)io;
-    struct io_address address = socket_address(socket, remote);
+    /* The client's end of a Unix socket has no name. */
+    struct io_address address = socket_address(socket, remote && !socket->is_unix);
     io_address_print(&address, out, size);
 }
 
@@ -842,8 +868,21 @@ static int epoll_socket_descriptor(struct io *io, struct io_socket *socket)
     return socket->fd;
 }
 
+/* What a Unix socket has taken is at once in the other side's queue.  Every close hangs it up, so
+ * only an error means what a reset does in TCP: that the other side has left something unread. */
+static struct io_unacked unix_unacked(const struct io_socket *socket)
+{
+    struct pollfd state = { .fd = socket->fd, .events = POLLRDHUP };
+    (void)poll(&state, 1, 0);
+    return (struct io_unacked){ .is_broken = (state.revents & ~(POLLRDHUP | POLLHUP)) != 0,
+                                .is_ended = (state.revents & POLLRDHUP) != 0 };
+}
+
 static struct io_unacked epoll_socket_unacked(struct io *io, struct io_socket *socket)
 {
+    if (socket->is_unix) {
+        return unix_unacked(socket);
+    }
     int bytes = 0;
     struct pollfd state = { .fd = socket->fd, .events = POLLRDHUP };
     struct tcp_info info = { .tcpi_retransmits = 0 };
@@ -973,6 +1012,7 @@ static const struct io_backend epoll_backend = {
     .poll = epoll_poll,
     .wake = epoll_wake,
     .listen = epoll_listen,
+    .listen_unix = epoll_listen_unix,
     .connect = epoll_connect,
     .socket_own = epoll_socket_own,
     .socket_detach = epoll_socket_detach,

@@ -8,8 +8,6 @@
 #include <netinet/tcp.h>
 #include <unistd.h>
 
-/* The kernel caps this accept backlog at net.core.somaxconn. */
-enum { LISTEN_BACKLOG = 4096 };
 enum { PROBES = 3 };
 
 static void option_set(int fd, int level, int option, int value)
@@ -55,7 +53,7 @@ int io_make_listener(const struct io_address *address)
         option_set(fd, IPPROTO_IPV6, IPV6_V6ONLY, 1);
     }
     if (bind(fd, (const struct sockaddr *)&address->storage, address->size) != 0 ||
-        listen(fd, LISTEN_BACKLOG) != 0) {
+        listen(fd, IO_LISTEN_BACKLOG) != 0) {
         int error = errno;
         (void)close(fd);
         return -error;

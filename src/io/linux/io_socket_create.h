@@ -6,6 +6,9 @@
 
 #include "io/io_address.h"
 
+/* The kernel caps this accept backlog at net.core.somaxconn. */
+enum { IO_LISTEN_BACKLOG = 4096 };
+
 /* Creates an unconnected TCP socket for the address family of `address`. */
 int io_make_stream(const struct io_address *address);
 int io_make_listener(const struct io_address *address);

@@ -500,6 +500,14 @@ static int threads_listen(struct io *io, const char *host, uint16_t port, void *
     return socket_opened(socket, status, out_socket);
 }
 
+static int threads_listen_unix(struct io *io, const struct io_unix_options *options, void *owner,
+                               struct io_socket **out_socket)
+{
+    struct io_socket *socket = socket_new(threads_of(io), owner);
+    int status = io_listen_unix(io->inner, options, socket, &socket->inner);
+    return socket_opened(socket, status, out_socket);
+}
+
 static int threads_connect(struct io *io, const char *host, uint16_t port, void *owner,
                            struct io_socket **out_socket)
 {
@@ -527,7 +535,8 @@ static void threads_socket_own(struct io *io, struct io_socket *socket, void *ow
 
 static void threads_socket_role(struct io *io, struct io_socket *socket, enum io_role role)
 {
-    socket->is_client = role == IO_ROLE_CLIENT || role == IO_ROLE_CLIENT_TLS;
+    socket->is_client =
+        role == IO_ROLE_CLIENT || role == IO_ROLE_CLIENT_TLS || role == IO_ROLE_CLIENT_UNIX;
     io_socket_role(io->inner, socket->inner, role);
 }
 
@@ -574,6 +583,7 @@ static const struct io_backend threads_backend = {
     .next = threads_next,
     .poll = threads_poll,
     .listen = threads_listen,
+    .listen_unix = threads_listen_unix,
     .connect = threads_connect,
     .socket_own = threads_socket_own,
     .socket_role = threads_socket_role,

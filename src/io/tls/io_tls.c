@@ -647,6 +647,14 @@ static int tls_listen(struct io *io, const char *host, uint16_t port, void *owne
     return socket_opened(socket, status, out_socket);
 }
 
+static int tls_listen_unix(struct io *io, const struct io_unix_options *options, void *owner,
+                           struct io_socket **out_socket)
+{
+    struct io_socket *socket = socket_new(tls_of(io), STATE_PLAIN, owner);
+    int status = io_listen_unix(io->inner, options, socket, &socket->inner);
+    return socket_opened(socket, status, out_socket);
+}
+
 static int tls_connect(struct io *io, const char *host, uint16_t port, void *owner,
                        struct io_socket **out_socket)
 {
@@ -799,6 +807,7 @@ static const struct io_backend tls_backend = {
     .next = tls_next,
     .poll = tls_poll,
     .listen = tls_listen,
+    .listen_unix = tls_listen_unix,
     .connect = tls_connect,
     .socket_own = tls_socket_own,
     .socket_role = tls_socket_role,

@@ -56,7 +56,7 @@
 #include "network/server/server.h"
 
 enum {
-    SERVER_LISTENERS_MAX = 80,  /* five for each address */
+    SERVER_LISTENERS_MAX = 81,  /* five for each address, and a Unix socket */
     SERVER_SPARES_MAX = 64,     /* output buffers kept for reuse */
     SPARE_BYTES = 16 << 10,     /* a fresh output buffer, while there are spares */
     CROWDED_BYTES = 1 << 10,    /* a fresh one when more connections answer than that */

@@ -57,11 +57,25 @@ int server_listen(struct server *server, enum port_kind kind, const char *host, 
     }
     io_socket_role(server->io, listener, kind == PORT_TLS ? IO_ROLE_CLIENT_TLS : IO_ROLE_CLIENT);
     server->ports[kind] = io_socket_port(server->io, listener);
-    if (server->listeners_count == 0) {
+    if (server->first_port == 0 && (kind == PORT_PLAIN || kind == PORT_TLS)) {
         server->first_port = server->ports[kind];
     }
     server->listeners[server->listeners_count++] = listener;
     return 0;
+}
+
+int server_listen_unix(struct server *server, const struct io_unix_options *options)
+{
+    if (server->listeners_count == SERVER_LISTENERS_MAX) {
+        return -ENOSPC;
+    }
+    struct io_socket *listener = NULL;
+    int status = io_listen_unix(server->io, options, &server->ports[PORT_UNIX], &listener);
+    if (status == 0) {
+        io_socket_role(server->io, listener, IO_ROLE_CLIENT_UNIX);
+        server->listeners[server->listeners_count++] = listener;
+    }
+    return status;
 }
 
 uint16_t server_port(const struct server *server)

@@ -37,6 +37,7 @@ struct acl_user;
 struct io;
 struct rate_limiter;
 struct io_event;
+struct io_unix_options;
 struct log;
 struct server;
 struct conn;
@@ -98,10 +99,21 @@ void server_free(struct server *server);
 /* Of one argument, and of all: STRING_BYTES_MAX and REQUEST_BYTES_MAX at first, and at most. */
 void server_limit_arguments(struct server *server, uint64_t bytes, uint64_t request_bytes);
 /* The ports for clients.  A connection remembers which one it came by. */
-enum port_kind { PORT_PLAIN, PORT_TLS, PORT_SLOTS, PORT_SENTINEL, PORT_REPLICA, PORT_KINDS };
+enum port_kind {
+    PORT_PLAIN,
+    PORT_TLS,
+    PORT_SLOTS,
+    PORT_SENTINEL,
+    PORT_REPLICA,
+    PORT_UNIX,
+    PORT_KINDS
+};
 /* May be called for several addresses.  port 0: the kernel chooses, see server_port (of the first).
  * < 0: -errno. */
 int server_listen(struct server *server, enum port_kind kind, const char *host, uint16_t port);
+/* Listens for connections of the kind PORT_UNIX.  It fails as io_listen_unix does. */
+int server_listen_unix(struct server *server, const struct io_unix_options *options);
+/* Returns the plain port, or else the TLS port, or else 0. */
 uint16_t server_port(const struct server *server);
 uint16_t server_slot_port(const struct server *server);       /* 0: none */
 struct server_options *server_options(struct server *server); /* CONFIG SET changes them in place */

@@ -16,6 +16,8 @@
 #include "services/push/subscriptions_inside_multi.h"
 #include "storage/kv/kv_shared_long_string.h"
 
+#include <stdio.h>
+
 static const char cut_off[] =
     "NOQUORUM this node reaches less than half of the cluster (nothing was done)";
 
@@ -267,7 +269,15 @@ static bool refuse_restricted(struct dispatch *dispatch, struct request *request
 static void show(struct dispatch *dispatch, const struct request *request, const struct call *call)
 {
     const struct conn_info *info = conn_info(request->conn);
-    monitor_show(&dispatch->shard->keyspace, call, info->settings.database, info->address,
+    const char *address = info->address;
+    char path[sizeof("unix:") + sizeof(info->address)];
+    if (info->port_kind == PORT_UNIX) {
+        /* Redis shows "unix:path" here, and "path:0" elsewhere. */
+        (void)snprintf(path, sizeof(path), "unix:%.*s", (int)(strlen(address) - strlen(":0")),
+                       address);
+        address = path;
+    }
+    monitor_show(&dispatch->shard->keyspace, call, info->settings.database, address,
                  dispatch->host->time_us(dispatch->host));
 }
 

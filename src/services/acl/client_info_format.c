@@ -70,6 +70,7 @@ void admin_client_flags(struct buffer *out, const struct conn_info *info)
     append_push_flags(out, info->subscriber);
     buffer_append_text(out, info->handshake.is_replica ? "S" : "");
     buffer_append_text(out, info->is_blocked ? "b" : "");
+    buffer_append_text(out, info->port_kind == PORT_UNIX ? "U" : "");
     buffer_append_text(out, info->settings.read_only ? "r" : "");
     buffer_append_text(out, transaction_is_open(info) ? "x" : "");
     buffer_append_text(out, info->settings.no_evict ? "e" : "");

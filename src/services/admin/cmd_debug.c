@@ -51,7 +51,7 @@ static void run_in_database(struct command_ctx *ctx, uint32_t database)
 void debug_command(struct command_ctx *ctx)
 {
     const struct conn_info *info = conn_info(ctx->conn);
-    bool is_local = strncmp(info->address, "127.", 4) == 0 ||
+    bool is_local = info->port_kind == PORT_UNIX || strncmp(info->address, "127.", 4) == 0 ||
                     strncmp(info->address, "[::1]", 5) == 0 ||
                     strncmp(info->address, "::1", 3) == 0;
     enum host_debug allowed = ctx->host->options.debug;

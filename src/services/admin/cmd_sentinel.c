@@ -55,10 +55,10 @@ static bool is_wildcard(const char *host)
 }
 
 /* If this node listens on a wildcard address, replaces its host with the address that the client
- * has connected to. */
+ * has connected to.  The client of a Unix socket is on this machine. */
 static void host_fit(struct host_member *self, const struct conn_info *info)
 {
-    const char *local = info->local_address;
+    const char *local = info->port_kind == PORT_UNIX ? "127.0.0.1:0" : info->local_address;
     const char *colon = strrchr(local, ':');
     if (colon != NULL && is_wildcard(self->host)) {
         int brackets = local[0] == '[';

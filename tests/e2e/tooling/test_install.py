@@ -216,6 +216,8 @@ class Files(Installed):
         self.assertEqual(self.complete("minidb", "--appendfsync", ""), {"always", "everysec", "no"})
         self.assertEqual(self.complete("minidb", "--appendfsync", "=", "e"), {"everysec"})
         self.assertEqual(self.complete("minidb", "--port", ""), set())
+        for program, option in ("minidb", "--unixsocket"), ("minidb-cli", "-s"):
+            self.assertEqual(self.complete(program, option, "tools/tid"), {"tools/tidy.py"})
         self.assertEqual(self.complete("minidb", "--check", "tools/tid"), {"tools/tidy.py"})
         for program in ("minidb", "minidb-cli"):
             self.assertEqual(self.complete(program, "-"), self.options(program))

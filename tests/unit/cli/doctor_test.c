@@ -20,6 +20,7 @@ static const char sound[] =
     "*Iminidb_cluster_version=7;*Iminidb_upgrade=none;*Iconfig_file=f;*Oseed=s;*Oredeliver=;"
     "*Ostrong-reads=readindex;*Oappendonly=yes;*Oappendfsync=always;*Osnapshot-log-size=1e9;"
     "*Oaof-segment-size=64e6;*Otls-port=1;*Oport=0;*Otls-cluster=yes;*Otls-replication=no;"
+    "*Ounixsocket=;*Oslot-port=0;*Oreplica-port=0;"
     "*Otls-auth-clients=no;*Ochaos=no;*Omaxmemory-policy=noeviction;*Ometrics-port=2;"
     "*Iuptime_in_seconds=100000;*Atimeout=0;*Sreplication-factor=3;*Sgroups=on-demand;*"
     "Sindependent=;"
@@ -67,6 +68,7 @@ static const struct {
     { "1Icluster_secret=short;", "secret on 1", "short" },
     { "2Isecrets_overriding_include=requirepass;", "include on 2", "f overrides an included file" },
     { "1Oport=7001;2Otls-port=0;", "tls-clients on 1, 2", "" },
+    { "*Otls-port=0;*Ounixsocket=s;2Oslot-port=1;3Oport=7001;", "tls-clients on 2, 3", "" },
     { "*Otls-cluster=no;1Otls-replication=yes;", "tls-nodes on 2, 3", "" },
     { "1Otls-cluster=optional;", "tls-nodes on 1", "SET tls-cluster yes" },
     { "1Itls_server_cert_expires_in_seconds=864000;", "certificate on 1", "10.0 days" },

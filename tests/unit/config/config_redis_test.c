@@ -85,9 +85,6 @@ TEST(what_would_open_a_door_or_lose_data_is_refused_at_once)
     refused("import-mode yes\nmaxmemory-clients 101%",
             "r.conf:1: import-mode: keys would expire and be evicted during the import\n"
             "r.conf:2: maxmemory-clients: a percentage must be between 0 and 100");
-    refused("unixsocket /run/r.sock\nport 0\n",
-            "port 0 with unixsocket: there are no Unix sockets, "
-            "and port 0 would open any free port");
 }
 
 static bool appendonly(const char *text)
