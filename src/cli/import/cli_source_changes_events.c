@@ -153,6 +153,24 @@ bool events_tick(struct feed *feed)
 
 /* ── events ──────────────────────────────────────────────────────────────────────────────────── */
 
+/* Fails with advice, because a source that has refused both PSYNC and PSUBSCRIBE has no way left to
+ * tell of its changes. */
+static bool subscription_refused(struct source *source, struct slice why)
+{
+    if (cli_error_is_transient(why)) {
+        return source_fail(source, why);
+    }
+    struct buffer *error = &source->import->error;
+    (void)cli_fail(error, "%s refuses PSUBSCRIBE (%.*s), so its changes cannot be followed; ",
+                   source->name, (int)why.size, why.data);
+    if (slice_begins(why, "NOPERM ")) {
+        buffer_printf(error, "give its user +psubscribe &%s, or ", pattern);
+    }
+    buffer_append_text(error, "stop the clients that write to it, and then import it without "
+                              "--follow, or import an RDB file that it has exported since");
+    return false;
+}
+
 bool events_open(struct feed *feed)
 {
     const struct slice args[2] = { slice_from("PSUBSCRIBE"), slice_from(pattern) };
@@ -161,7 +179,7 @@ bool events_open(struct feed *feed)
         return cli_fail(&feed->source->import->error, "%s", feed->conn.error);
     }
     if (reply->nodes[0].kind == CLI_ERROR) {
-        return source_fail(feed->source, cli_text(reply, 0));
+        return subscription_refused(feed->source, cli_text(reply, 0));
     }
     if (slice_equal(source_field(feed->source, "role"), slice_from("slave"))) {
         feed_distrust(feed, "it is a replica, whose master may replace all keys");

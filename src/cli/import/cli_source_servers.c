@@ -7,6 +7,8 @@
 #include "base/mem.h"
 #include "base/text.h"
 
+#include <arpa/inet.h>
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -249,12 +251,24 @@ bool source_note_functions(struct source *source)
  * 10.0.0.7:6379@16379,host, the flags, five more fields, and then the slots. */
 struct node_line {
     struct slice name, address, slots;
+    /* This is empty unless the node announces a host name. */
+    struct slice host_name;
     bool is_myself;
 };
 
 static bool has(struct slice text, const char *word)
 {
     return text.size > 0 && memmem(text.data, text.size, word, strlen(word)) != NULL;
+}
+
+/* Takes the text before the next `separator` off the front of *rest, and drops the separator. */
+static struct slice field_next(struct slice *rest, char separator)
+{
+    const char *end = rest->size > 0 ? memchr(rest->data, separator, rest->size) : NULL;
+    struct slice field =
+        slice_make(rest->data, end != NULL ? (size_t)(end - rest->data) : rest->size);
+    *rest = end != NULL ? slice_make(end + 1, rest->size - field.size - 1) : slice_make("", 0);
+    return field;
 }
 
 static bool line_next(struct slice *rest, struct node_line *out)
@@ -270,8 +284,12 @@ static bool line_next(struct slice *rest, struct node_line *out)
         (void)cli_word_next(&line);
     }
     out->slots = line;
-    const char *at = memchr(out->address.data, '@', out->address.size);
-    out->address.size = at != NULL ? (size_t)(at - out->address.data) : out->address.size;
+    struct slice fields = out->address;
+    struct slice ports = field_next(&fields, ',');
+    out->address = field_next(&ports, '@');
+    out->host_name = field_next(&fields, ',');
+    /* Fields such as "shard-id=..." may follow the host name, or stand in its place. */
+    out->host_name.size = has(out->host_name, "=") ? 0 : out->host_name.size;
     return true;
 }
 
@@ -388,16 +406,60 @@ static int name_order(const void *a, const void *b)
     return strcmp(((const struct source *)a)->name, ((const struct source *)b)->name);
 }
 
-static bool address_parse(struct slice text, struct client_node *out)
+/* Lists the addresses of another master in the order in which to try them, and returns their count.
+ * Its host name comes first if the user has dialled a name over TLS, because certificates then
+ * often have only names. */
+static uint32_t addresses_list(const struct source *named, const struct node_line *line,
+                               struct client_node out[2])
 {
-    struct slice host;
-    *out = (struct client_node){ 0 };
-    if (!cli_address_split(text, &host, &out->port) || out->port == 0 || host.size == 0 ||
-        host.size >= sizeof(out->host)) {
-        return false;
+    struct in6_addr bytes;
+    const struct cli_conn *conn = &named->conn;
+    bool prefers_name = conn->link.tls != NULL && inet_pton(AF_INET, conn->host, &bytes) != 1 &&
+                        inet_pton(AF_INET6, conn->host, &bytes) != 1;
+    struct slice ip;
+    uint16_t port = 0;
+    if (!cli_address_split(line->address, &ip, &port) || port == 0) {
+        return 0;
     }
-    memcpy(out->host, host.data, host.size);
-    return true;
+    const struct slice hosts[2] = { prefers_name ? line->host_name : ip,
+                                    prefers_name ? ip : line->host_name };
+    uint32_t count = 0;
+    for (size_t i = 0; i < ARRAY_COUNT(hosts); i++) {
+        if (hosts[i].size > 0 && hosts[i].size < sizeof(out->host)) {
+            out[count] = (struct client_node){ .port = port };
+            memcpy(out[count++].host, hosts[i].data, hosts[i].size);
+        }
+    }
+    return count;
+}
+
+/* Chooses the address at which another master answers.  If neither does, the error explains
+ * both. */
+static bool master_find(struct source *named, const struct node_line *line, struct client_node *out)
+{
+    struct client_node nodes[2];
+    uint32_t count = addresses_list(named, line, nodes);
+    if (count == 0) {
+        return source_fail(
+            named,
+            slice_from("it has no address for a master of its cluster; check CLUSTER NODES there"));
+    }
+    struct buffer errors = { 0 };
+    bool is_found = count == 1;
+    *out = nodes[0];
+    for (uint32_t i = 0; i < count && !is_found; i++) {
+        struct cli_conn conn;
+        *out = nodes[i];
+        source_conn_init(&conn, named->import->options, out);
+        int result = cli_conn_open(&conn);
+        /* A refused login would be refused at the other address too. */
+        is_found = result == 0 || result == -EACCES;
+        buffer_printf(&errors, "%s%s", i > 0 ? "; " : "", conn.error);
+        cli_conn_deinit(&conn);
+    }
+    is_found = is_found || cli_fail(&named->import->error, "%.*s", (int)errors.size, errors.data);
+    buffer_free(&errors);
+    return is_found;
 }
 
 static bool masters_open(struct sources *sources, struct source *named,
@@ -413,11 +475,8 @@ static bool masters_open(struct sources *sources, struct source *named,
         if (line.slots.size == 0) {
             continue;
         }
-        if (!line.is_myself && !address_parse(line.address, &node)) {
-            return source_fail(
-                named,
-                slice_from(
-                    "it has no address for a master of its cluster; check CLUSTER NODES there"));
+        if (!line.is_myself && !master_find(named, &line, &node)) {
+            return false;
         }
         sources->all = mem_realloc(sources->all, (sources->count + 1) * sizeof(*sources->all));
         struct source *source = &sources->all[sources->count++];

@@ -19,6 +19,7 @@ import time
 import unittest
 
 import e2e_path  # noqa: F401
+import certificates
 import cluster
 import harness
 import sources
@@ -998,9 +999,68 @@ class Managed(Case):
         for flags in "EA", "E$g", "":
             self.assertRegex(self.move(flags, *without), "notify-keyspace-events.*console")
 
+    def test_without_psubscribe_it_says_how_to_move(self):
+        without = [word for name in ("SYNC", "PSYNC", "CONFIG", "PSUBSCRIBE")
+                   for word in ("--rename-command", name, "")]
+        for options, why in ((without, r"\(ERR unknown command .* followed; stop the clients"),
+                             ((*NO_REPLICAS, "-psubscribe"), r"give its user \+psubscribe &__key")):
+            source = self.source(*options)
+            source.command("SET", "k", "v")
+            self.fails(f"{why}.* without --follow", "import", "--follow", source.address)
+            self.assertEqual(NODE.command("DBSIZE"), 0)
+            self.cli("import", source.address)
+            self.assertEqual(state(NODE.port), state(source.port))
+            NODE.command("FLUSHALL")
+
     def test_flags_that_can_only_be_read_are_trusted_if_they_are_complete(self):
         self.assertIn("refuses CONFIG SET", self.move("Ex", *NO_REPLICAS, "-config|set"))
         self.assertNotIn("once more", self.move("EA", *NO_REPLICAS, "-config|set"))
+
+
+class HostNames(Case):
+    """The masters of a TLS cluster announce the name localhost beside their address."""
+
+    def tls_cluster(self, *certified):
+        """Each master's certificate is for one host.  Returns the first one's TLS port."""
+        authority = certificates.Authority(self.path("tls"))
+        self.trust = "--source-cacert", authority.file
+        ports = [(harness.free_port(), harness.free_port()) for _ in certified]
+        self.masters = [self.source(
+            "--cluster-enabled", "yes", "--cluster-port", str(bus), "--tls-port", str(port),
+            "--tls-cluster", "yes", "--tls-auth-clients", "no", "--cluster-announce-hostname",
+            "localhost", *authority.for_node(authority.sign(f"master{port}", host)))
+            for host, (port, bus) in zip(certified, ports)]
+        for at, master in enumerate(self.masters):
+            send(master.port, [("CLUSTER", "ADDSLOTSRANGE", 8192 * at, 8192 * at + 8191),
+                               ("CLUSTER", "SET-CONFIG-EPOCH", at + 1)])
+        self.masters[1].command("CLUSTER", "MEET", "127.0.0.1", *ports[0])
+        harness.await_true("it is a cluster", lambda: all(
+            b"cluster_state:ok" in master.command("CLUSTER", "INFO")
+            and master.command("CLUSTER", "NODES").count(b",localhost") == 2
+            for master in self.masters))
+        send(self.masters[0].port, lines("SET b 1"))
+        send(self.masters[1].port, lines("SET a 2"))
+        return ports[0][0]
+
+    def check_import(self, address):
+        self.cli("import", *self.trust, address)
+        self.assertEqual(state(NODE.port),
+                         {**state(self.masters[0].port), **state(self.masters[1].port)})
+
+    def test_certificates_with_only_names(self):
+        self.check_import(f"localhost:{self.tls_cluster('DNS:localhost', 'DNS:localhost')}")
+
+    def test_an_address_is_tried_after_a_name(self):
+        self.check_import(f"localhost:{self.tls_cluster('DNS:localhost', 'IP:127.0.0.1')}")
+
+    def test_a_name_is_tried_after_an_address(self):
+        self.check_import(f"127.0.0.1:{self.tls_cluster('IP:127.0.0.1', 'DNS:localhost')}")
+
+    def test_a_certificate_for_neither_is_refused(self):
+        port = self.tls_cluster("DNS:localhost", "DNS:other.test")
+        self.fails(r"not for localhost.*; 127\.0\.0\.1:.*not for 127\.0\.0\.1",
+                   "import", *self.trust, f"localhost:{port}")
+        self.assertEqual(NODE.command("DBSIZE"), 0)
 
 
 class Following(Case):
