@@ -259,10 +259,11 @@ void effects_edit_end(struct effects *effects, struct effects_key key, bool is_c
 void effects_put_items(struct effects *effects, struct effects_key key, struct items *items,
                        bool is_touched);
 
-/* As kv_database, kv_scan (with twice its out_max, and in no order) and kv_random. */
+/* As kv_database, kv_scan_database (with twice its out_max, and in no order) and kv_random. */
 uint64_t effects_count(struct effects *effects, uint32_t partition, uint32_t database);
-uint32_t effects_scan(struct effects *effects, uint32_t partition, uint64_t *position,
-                      uint32_t count, const struct kv_entry **out, uint32_t out_max);
+uint32_t effects_scan(struct effects *effects, uint32_t partition, uint32_t database,
+                      uint64_t *position, uint32_t count, const struct kv_entry **out,
+                      uint32_t out_max);
 const struct kv_entry *effects_random(struct effects *effects, uint32_t partition,
                                       struct prng *prng, uint32_t database, uint64_t now_ms);
 void effects_clear(struct effects *effects, uint32_t partition);

@@ -84,7 +84,8 @@ size_t build_scan_step(struct indexer_shared *shared, struct prefixes *prefixes)
 {
     const struct kv *kv = shared->keyspace->partitions[shared->partition];
     const struct kv_entry *entries[STEP_KEYS + KV_SCAN_SLACK];
-    uint32_t count = kv_scan(kv, &shared->position, STEP_KEYS, entries, ARRAY_COUNT(entries));
+    uint32_t count = kv_scan_database(kv, /* database= */ 0, &shared->position, STEP_KEYS, entries,
+                                      ARRAY_COUNT(entries));
     size_t cost = (size_t)(count + 1) * KEY_COST;
     for (uint32_t i = 0; i < count; i++) {
         struct slice key = kv_entry_key(entries[i]);

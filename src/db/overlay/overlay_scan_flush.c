@@ -64,22 +64,25 @@ static bool is_hidden(const struct effects *effects, const struct layer *layer,
 
 /* Scans both the uncommitted writes (overlay) and the stored keys, and returns the keys only up to
  * the smaller of the two scan positions reached. */
-uint32_t effects_scan(struct effects *effects, uint32_t partition, uint64_t *position,
-                      uint32_t count, const struct kv_entry **out, uint32_t out_max)
+uint32_t effects_scan(struct effects *effects, uint32_t partition, uint32_t database,
+                      uint64_t *position, uint32_t count, const struct kv_entry **out,
+                      uint32_t out_max)
 {
     if (!reach_all_of(effects, partition)) {
         *position = 0;
         return 0;
     }
-    (void)remote_need_partition(effects, partition, /* database= */ 0, /* needs_names= */ true);
+    (void)remote_need_partition(effects, partition, database, /* needs_names= */ true);
     const struct kv *kv = effects->keyspace->partitions[partition];
     const struct layer *layer = layer_look(effects, partition);
     if (layer == NULL) {
-        return kv_scan(kv, position, count, out, out_max);
+        return kv_scan_database(kv, database, position, count, out, out_max);
     }
     uint64_t own_end = layer->kv == NULL ? 0 : *position;
-    uint32_t own = layer->kv == NULL ? 0 : kv_scan(layer->kv, &own_end, count, out, out_max / 2);
-    uint32_t all = own + kv_scan(kv, position, count, out + own, out_max / 2);
+    uint32_t own = layer->kv == NULL
+                       ? 0
+                       : kv_scan_database(layer->kv, database, &own_end, count, out, out_max / 2);
+    uint32_t all = own + kv_scan_database(kv, database, position, count, out + own, out_max / 2);
     /* Position 0 means the end of a table, so subtracting 1 makes it compare as the largest
      * position. */
     *position = own_end - 1 < *position - 1 ? own_end : *position;
@@ -93,19 +96,19 @@ uint32_t effects_scan(struct effects *effects, uint32_t partition, uint64_t *pos
     return kept;
 }
 
-/* The callback of walk_live, which visits the unexpired keys of the databases in a bit mask.
- * Returning false stops the walk. */
+/* The callback of walk_live, which visits the unexpired keys of a database.  Returning false
+ * stops the walk. */
 typedef bool visit_fn(void *context, const struct kv_entry *entry);
-static void walk_live(struct effects *effects, uint32_t partition, uint32_t databases,
+static void walk_live(struct effects *effects, uint32_t partition, uint32_t database,
                       uint64_t now_ms, visit_fn *fn, void *context)
 {
     const struct kv_entry *entries[2 * (WALK_STEP + KV_SCAN_SLACK)];
     uint64_t position = 0;
     do {
-        uint32_t count =
-            effects_scan(effects, partition, &position, WALK_STEP, entries, ARRAY_COUNT(entries));
+        uint32_t count = effects_scan(effects, partition, database, &position, WALK_STEP, entries,
+                                      ARRAY_COUNT(entries));
         for (uint32_t i = 0; i < count; i++) {
-            if ((databases >> database_of(kv_entry_key(entries[i])) & 1) != 0 &&
+            if (database_of(kv_entry_key(entries[i])) == database &&
                 !kv_entry_is_gone(entries[i], now_ms) && !fn(context, entries[i])) {
                 return;
             }
@@ -147,7 +150,7 @@ const struct kv_entry *effects_random(struct effects *effects, uint32_t partitio
         }
     }
     struct drawing drawing = { .prng = prng };
-    walk_live(effects, partition, UINT32_C(1) << database, now_ms, draw, &drawing);
+    walk_live(effects, partition, database, now_ms, draw, &drawing);
     return drawing.drawn;
 }
 
@@ -248,7 +251,8 @@ void effects_swap_databases(struct effects *effects, uint32_t one, uint32_t othe
         }
         swapping.partition = p;
         swapping.count = swapping.bytes = 0;
-        walk_live(effects, p, both, now_ms, swap_take, &swapping);
+        walk_live(effects, p, one, now_ms, swap_take, &swapping);
+        walk_live(effects, p, other, now_ms, swap_take, &swapping);
         clear(effects, p, both);
         for (size_t i = 0; i < swapping.count; i++) {
             struct kv_entry *entry = swapping.keys[i].entry;

@@ -337,7 +337,8 @@ static void walk_step(struct slot_walk *walk)
 {
     const struct kv_entry *batch[WALK_STEP + KV_SCAN_SLACK];
     const struct kv *kv = walk->keyspace->partitions[walk->left.items[walk->left.count - 1]];
-    uint32_t got = kv_scan(kv, &walk->position, WALK_STEP, batch, ARRAY_COUNT(batch));
+    uint32_t got =
+        kv_scan_database(kv, walk->database, &walk->position, WALK_STEP, batch, ARRAY_COUNT(batch));
     walk->found_count = 0;
     for (uint32_t i = 0; i < got; i++) {
         if (walk_wants(walk, batch[i])) {

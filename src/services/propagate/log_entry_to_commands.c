@@ -211,10 +211,12 @@ static void write_flush(struct propagator *propagator, const struct key_change *
     }
     const struct kv_entry *entries[SCAN_STEP + KV_SCAN_SLACK];
     uint64_t position = flush->hash;
-    bool has_more = is_of_all || kv_database(propagator->kv, flush->database).keys > 0;
+    bool has_more = true;
     while (has_more && !propagator->emitter.is_lost) {
         uint32_t count =
-            kv_scan(propagator->kv, &position, SCAN_STEP, entries, ARRAY_COUNT(entries));
+            is_of_all ? kv_scan(propagator->kv, &position, SCAN_STEP, entries, ARRAY_COUNT(entries))
+                      : kv_scan_database(propagator->kv, flush->database, &position, SCAN_STEP,
+                                         entries, ARRAY_COUNT(entries));
         for (uint32_t i = 0; i < count; i++) {
             write_flushed_key(propagator, flush, entries[i]);
         }

@@ -8,6 +8,7 @@
  * Read next: items.h, items_large_value.h.
  */
 #include "base/assert.h"
+#include "storage/kv/kv_database_tables.h"
 #include "storage/kv/kv_internal.h"
 #include "storage/values/items_large_value.h"
 
@@ -51,7 +52,7 @@ struct kv_entry *kv_entry_to_change(struct kv *kv, struct slice key, uint64_t ha
     }
     struct kv_entry *copy = kv_entry_share(entry);
     kv_entry_set_marks(copy, kv_entry_flags(entry) & KV_ENTRY_MARKS);
-    kv_table_replace(&kv->table, place, hash, copy);
+    kv_tables_replace(kv, place, hash, copy);
     kv_count_entry(kv, kv_entry_memory(copy) - kv_entry_memory(entry));
     kv->stats.data_bytes += kv_entry_memory(copy) - kv_entry_memory(entry);
     return copy;

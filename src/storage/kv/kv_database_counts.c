@@ -137,7 +137,8 @@ void kv_clear_database(struct kv *kv, uint32_t database, uint32_t part, uint32_t
     kv_unsettled_flush(kv, database);
     bool is_inside = keys > 0;
     while (is_inside) {
-        uint32_t count = kv_scan(kv, &position, CLEAR_STEP, entries, ARRAY_COUNT(entries));
+        uint32_t count =
+            kv_scan_database(kv, database, &position, CLEAR_STEP, entries, ARRAY_COUNT(entries));
         is_inside = position != 0;
         for (uint32_t i = 0; i < count; i++) {
             struct slice key = kv_entry_key(entries[i]);

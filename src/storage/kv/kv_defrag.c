@@ -1,14 +1,15 @@
 /*
  * kv_defrag.c — see kv_defrag.h.
  *
- * An entry can be moved because only the hash table and iterators point to it, and iterators reload
- * their entries after any change.  A long string is not moved while other entries share it.
+ * An entry can be moved because only the hash tables and iterators point to it, and iterators
+ * reload their entries after any change.  A long string is not moved while other entries share it.
  */
 #include "storage/kv/kv_defrag.h"
 
 #include "base/assert.h"
 #include "base/mem.h"
 #include "storage/btree/tree_defrag.h"
+#include "storage/kv/kv_database_tables.h"
 #include "storage/kv/kv_internal.h"
 #include "storage/kv/kv_shared_long_string.h"
 #include "storage/values/items_large_value.h"
@@ -100,7 +101,10 @@ static void visit_entry(struct kv *kv, struct mover *mover, struct kv_entry *ent
     uint64_t hash = kv_hash(kv, key);
     struct kv_place place = kv_table_find(&kv->table, key, hash);
     ASSERT(place.bucket != NULL && kv_place_entry(place) == entry);
-    kv_table_replace(&kv->table, place, hash, mover_move(mover, entry, kv_entry_own_bytes(entry)));
+    struct kv_secondary_place secondary = kv_secondary_find(kv, entry, hash);
+    struct kv_entry *moved = mover_move(mover, entry, kv_entry_own_bytes(entry));
+    kv_table_replace(&kv->table, place, hash, moved);
+    kv_secondary_replace(secondary, hash, moved);
 }
 
 static uint64_t position_of(const struct kv *kv, const struct kv_entry *entry)

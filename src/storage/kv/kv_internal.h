@@ -8,6 +8,7 @@
  *   kv_evict.c             which entries of a cache go
  *   kv_idle_time.c         for how long they were not used
  *   kv_database_counts.c   what belongs to which database
+ *   kv_database_tables.c   where the keys of one database are
  *   kv_digest.c            digests of ranges, for comparing replicas
  *   kv_checksum.c          entries whose memory has changed
  *   kv_view.c              views: what they keep, how they walk
@@ -64,7 +65,9 @@ struct kv {
     bool is_lru;                         /* kv_set_lru */
     uint8_t standby_keys;                /* entries under `standby_key` */
     uint16_t generation; /* KV_ENTRY_GENERATION or 0: entries whose item is in `wheel` */
-    uint32_t views_count;
+    uint16_t views_count;
+    /* The database that needs no secondary table (kv_database_tables.h). */
+    uint16_t main_database;
     struct kv_view *views;     /* a list */
     struct kv_table *detached; /* tables that nobody reads any more, for kv_reclaim */
     struct tree_heap heap;     /* of large collections */
@@ -76,9 +79,11 @@ struct kv {
     uint64_t expiry_now_ms;     /* the latest time kv_expiry_collect has seen */
     uint64_t expiring_fields;   /* of all hashes */
 
-    uint64_t spoiled;        /* for kv_take_corrupt_ranges */
     struct kv_entry *edited; /* between kv_edit_begin and kv_edit_end ... */
     uint64_t edited_due_ms;  /* ... and its kv_entry_due_ms before */
+
+    /* The owned secondary tables, or NULL if there are none (kv_database_tables.h). */
+    struct kv_secondaries *secondaries;
 
     struct kv *unsettled;          /* owned (kv_unacked_pops.c); NULL until it has had such a key */
     struct kv_database *databases; /* owned; NULL until a key of another one than 0 comes */
@@ -90,6 +95,7 @@ struct kv {
     uint32_t unsettled_ticks; /* they wrap around */
     struct change_edit edit;  /* of `edited` */
     struct kv_pass *pass;     /* owned (kv_defrag.c); NULL unless one is under way */
+    uint64_t spoiled;         /* for kv_take_corrupt_ranges */
 };
 
 /* Adds to the sum of the hash's range; to take something out, its negative. */
@@ -122,6 +128,8 @@ static inline bool kv_is_overlay(const struct kv *kv)
 struct kv_entry *kv_entry_to_change(struct kv *kv, struct slice key, uint64_t hash);
 /* Puts a table nobody reads any more on the list for kv_reclaim; takes over its contents. */
 void kv_table_detach(struct kv *kv, struct kv_table *table);
+/* Frees an allocated table at once, but none of its entries. */
+void kv_table_destroy(struct kv *kv, struct kv_table *table);
 /* Inserts or replaces what the plan says. */
 void kv_put_plan(struct kv *kv, struct kv_entry_plan *plan, uint64_t hash);
 /* Removes an entry that kv_table_find found.  CHANGE_FLUSHED: that has been reported. */

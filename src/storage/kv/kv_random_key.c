@@ -7,7 +7,7 @@
 #include "storage/kv/kv_random_key.h"
 
 #include "base/database_prefix.h"
-#include "storage/kv/kv_internal.h"
+#include "storage/kv/kv_database_tables.h"
 #include "storage/kv/kv_walk.h"
 
 enum {
@@ -28,7 +28,8 @@ static uint32_t take_seats(const struct kv *kv, uint64_t low, uint64_t high, uin
 {
     struct kv_walk walk;
     uint32_t count = 0;
-    for (kv_walk_begin(&walk, &kv->table, low); count < SEATS; kv_walk_advance(&walk)) {
+    kv_walk_begin(&walk, kv_database_table(kv, database), low);
+    for (; count < SEATS; kv_walk_advance(&walk)) {
         const struct kv_walk_item *item = kv_walk_peek(&walk);
         if (item == NULL || item->hash > high) {
             break;

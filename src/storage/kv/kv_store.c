@@ -15,6 +15,7 @@
 #include "base/database_prefix.h"
 #include "base/mem.h"
 #include "storage/kv/kv_cold_value_stub.h"
+#include "storage/kv/kv_database_tables.h"
 #include "storage/kv/kv_defrag.h"
 #include "storage/kv/kv_internal.h"
 #include "storage/values/items_large_value.h"
@@ -220,6 +221,9 @@ static void kv_insert(struct kv *kv, const struct kv_entry_plan *plan, uint64_t 
     struct kv_entry *entry = kv_entry_new(plan);
     kv_table_insert(&kv->table, hash, entry);
     stats_add(kv, entry);
+    if (UNLIKELY(kv->secondaries != NULL || database_of(plan->key) != kv->main_database)) {
+        kv_database_tables_add(kv, entry, hash);
+    }
     kv_digest_add(kv, hash, kv_entry_digest(entry, hash));
     kv_count_tier(kv, entry, hash, TIER_WRITTEN);
     kv_note_write(kv, entry);
@@ -259,7 +263,7 @@ static void kv_replace(struct kv *kv, struct kv_place place, const struct kv_ent
     bool is_taken = kv_views_keep(kv, plan->key, hash, old);
     if (is_taken || !kv_entry_overwrite(old, plan)) {
         entry = kv_entry_new(plan);
-        kv_table_replace(&kv->table, place, hash, entry);
+        kv_tables_replace(kv, place, hash, entry);
         if (!is_taken) {
             kv_entry_free(old);
         }
@@ -306,7 +310,7 @@ void kv_exchange(struct kv *kv, const struct kv_entry *old, uint64_t hash, struc
     kv->changes += 1;
     stats_drop(kv, old);
     kv_tier_note(kv, old, hash, TIER_GONE);
-    kv_table_replace(&kv->table, place, hash, entry);
+    kv_tables_replace(kv, place, hash, entry);
     stats_add(kv, entry);
     kv_tier_note(kv, entry, hash, TIER_BACK);
 }
@@ -357,6 +361,9 @@ void kv_remove_place(struct kv *kv, struct kv_place place, uint64_t hash, enum c
     kv_count_tier(kv, entry, hash, TIER_GONE);
     bool is_taken = kv_views_keep(kv, kv_entry_key_slice(entry), hash, entry);
     kv_table_remove(&kv->table, place, hash);
+    if (UNLIKELY(kv->secondaries != NULL)) {
+        kv_database_tables_remove(kv, entry, hash);
+    }
     if (!is_taken) {
         kv_entry_free(entry);
     }
@@ -411,6 +418,7 @@ static void table_give_up(struct kv *kv)
     kv->changes += 1;
     kv_free(kv->unsettled);
     kv->unsettled = NULL;
+    kv_database_tables_clear(kv);
     if (kv->table.count == 0) {
         return; /* views of an empty table lose nothing */
     }
@@ -448,6 +456,13 @@ void kv_table_detach(struct kv *kv, struct kv_table *table)
     kv->detached = table;
 }
 
+void kv_table_destroy(struct kv *kv, struct kv_table *table)
+{
+    kv_table_deinit(table);
+    mem_free_sized(table, sizeof(*table));
+    kv->stats.memory_bytes -= sizeof(*table);
+}
+
 bool kv_reclaim(struct kv *kv, uint32_t budget)
 {
     while (kv->detached != NULL && budget > 0) {
@@ -455,16 +470,14 @@ bool kv_reclaim(struct kv *kv, uint32_t budget)
         struct kv_entry *entries[DRAIN_BATCH];
         uint32_t max = budget < DRAIN_BATCH ? budget : DRAIN_BATCH;
         uint32_t count = kv_table_drain(table, entries, max);
-        for (uint32_t i = 0; i < count; i++) {
+        for (uint32_t i = 0; i < count && !table->is_secondary; i++) {
             kv_count_entry(kv, -kv_entry_memory(entries[i]));
             kv_entry_free(entries[i]);
         }
         budget -= count;
         if (table->count == 0) {
             kv->detached = table->next;
-            kv_table_deinit(table);
-            mem_free_sized(table, sizeof(*table));
-            kv->stats.memory_bytes -= sizeof(*table);
+            kv_table_destroy(kv, table);
         }
     }
     if (UNLIKELY(kv->tier != NULL)) {
@@ -514,20 +527,37 @@ uint32_t kv_expire_hash(struct kv *kv, uint64_t hash, uint64_t time_ms)
 
 /* ── walking ─────────────────────────────────────────────────────────────────────────────────── */
 
-enum { POSITION_SHIFT = 64 - KV_POSITION_BITS };
+enum {
+    POSITION_SHIFT = 64 - KV_POSITION_BITS,
+    /* A database with less than 1/SPARSE_SHARE of the entries is scanned apart from the others.
+     * That is below the share down to which it can lack a table (kv_database_tables.h). */
+    SPARSE_SHARE = 8,
+};
 
-uint32_t kv_scan(const struct kv *kv, uint64_t *position, uint32_t count,
-                 const struct kv_entry **out, uint32_t out_max)
+/* Returns the walk's next entry of `*database`, or of any database if that is NULL. */
+static inline const struct kv_walk_item *scan_peek(struct kv_walk *walk, const uint32_t *database)
+{
+    const struct kv_walk_item *item = kv_walk_peek(walk);
+    while (database != NULL && item != NULL &&
+           database_of(kv_entry_key_slice(item->entry)) != *database) {
+        kv_walk_advance(walk);
+        item = kv_walk_peek(walk);
+    }
+    return item;
+}
+
+static uint32_t scan(const struct kv_table *table, const uint32_t *database, uint64_t *position,
+                     uint32_t count, const struct kv_entry **out, uint32_t out_max)
 {
     ASSERT(count > 0);
     ASSERT(out_max >= count);
     ASSERT(out_max - count >= KV_SCAN_SLACK);
     struct kv_walk walk;
-    kv_walk_begin(&walk, &kv->table, *position >> POSITION_SHIFT << POSITION_SHIFT);
+    kv_walk_begin(&walk, table, *position >> POSITION_SHIFT << POSITION_SHIFT);
     uint32_t found = 0;
     uint64_t last = 0; /* position of the last entry returned */
-    const struct kv_walk_item *item = kv_walk_peek(&walk);
-    for (; item != NULL; item = kv_walk_peek(&walk)) {
+    const struct kv_walk_item *item = scan_peek(&walk, database);
+    for (; item != NULL; item = scan_peek(&walk, database)) {
         uint64_t at = item->hash >> POSITION_SHIFT;
         if ((found >= count && at != last) || found == out_max) {
             break;
@@ -542,18 +572,39 @@ uint32_t kv_scan(const struct kv *kv, uint64_t *position, uint32_t count,
     return found;
 }
 
+uint32_t kv_scan(const struct kv *kv, uint64_t *position, uint32_t count,
+                 const struct kv_entry **out, uint32_t out_max)
+{
+    return scan(&kv->table, /* database= */ NULL, position, count, out, out_max);
+}
+
+/* The choice goes by the counts, and not by which tables exist, because replicas differ in that. */
+uint32_t kv_scan_database(const struct kv *kv, uint32_t database, uint64_t *position,
+                          uint32_t count, const struct kv_entry **out, uint32_t out_max)
+{
+    uint64_t keys = kv_database(kv, database).keys;
+    if (keys == 0) {
+        *position = 0;
+        return 0;
+    }
+    return keys * SPARSE_SHARE < kv->stats.keys
+               ? scan(kv_database_table(kv, database), &database, position, count, out, out_max)
+               : kv_scan(kv, position, count, out, out_max);
+}
+
 const struct kv_entry *kv_successor(const struct kv *kv, uint64_t hash, uint32_t database,
                                     uint64_t now_ms)
 {
+    const struct kv_table *table = kv_database_table(kv, database);
     struct kv_walk walk;
-    kv_walk_begin(&walk, &kv->table, hash);
+    kv_walk_begin(&walk, table, hash);
     const struct kv_entry *found = NULL;
     bool has_wrapped = false;
     while (found == NULL) {
         const struct kv_walk_item *item = kv_walk_peek(&walk);
         if (item == NULL && !has_wrapped && hash != 0) {
             has_wrapped = true;
-            kv_walk_seek(&walk, &kv->table, 0);
+            kv_walk_seek(&walk, table, 0);
             continue;
         }
         if (item == NULL || (has_wrapped && item->hash >= hash)) {

@@ -180,7 +180,7 @@ uint32_t kv_delete_hash(struct kv *kv, uint64_t hash);
  * kv_reclaim (nothing pauses). */
 void kv_clear(struct kv *kv);
 /* Removes the keys of one database whose hash begins with the `bits` bits `part`; when the kv holds
- * no other database, all keys at once.  Looks at every entry of that part. */
+ * no other database, all keys at once.  It finds them with kv_scan_database. */
 void kv_clear_database(struct kv *kv, uint32_t database, uint32_t part, uint32_t bits);
 /* Frees up to `budget` entries left behind by kv_clear and by ended views, and as many nodes of
  * large collections that are gone; true while more is left.  To be called now and then: nothing
@@ -285,6 +285,11 @@ size_t kv_entry_data_bytes(const struct kv_entry *entry);
 enum { KV_POSITION_BITS = 40, KV_SCAN_SLACK = 512 };
 uint32_t kv_scan(const struct kv *kv, uint64_t *position, uint32_t count,
                  const struct kv_entry **out, uint32_t out_max);
+/* Scans like kv_scan for the entries of one database, in a time that is proportional to their
+ * number.  Entries of others are returned too if the database has an eighth of all or more, so the
+ * caller has to skip those.  The result depends on the contents alone. */
+uint32_t kv_scan_database(const struct kv *kv, uint32_t database, uint64_t *position,
+                          uint32_t count, const struct kv_entry **out, uint32_t out_max);
 /* The first entry of a database not expired at now_ms whose hash is >= `hash`, going around once;
  * NULL when the partition has none.  Does not depend on table layout. */
 const struct kv_entry *kv_successor(const struct kv *kv, uint64_t hash, uint32_t database,

@@ -665,14 +665,17 @@ static void table_grow(struct kv_table *table, uint64_t hash)
     }
 }
 
-/* The directory may double as long as it stays small beside the entries. */
+/* The directory may double as long as it stays small beside the entries.  A secondary table is
+ * exempt: it may be filled in the order of hashes with no room reserved, so that its first entries
+ * are as dense as all will be. */
 static bool table_may_split(const struct kv_table *table, const struct kv_segment *segment)
 {
     if (segment->depth < table->depth) {
         return true;
     }
     uint64_t places = UINT64_C(1) << table->depth;
-    return table->depth < KV_DEPTH_MAX && places <= DIRECTORY_SLACK + table->count / 64;
+    return table->depth < KV_DEPTH_MAX &&
+           (table->is_secondary || places <= DIRECTORY_SLACK + table->count / 64);
 }
 
 static void table_split(struct kv_table *table, uint64_t hash)

@@ -68,7 +68,8 @@ struct kv_table {
     uint64_t *memory_bytes; /* where the memory is accounted; not owned */
     uint32_t deepest;       /* segments whose local depth is `depth` */
     uint8_t depth;
-    bool is_reused;        /* it is filled and emptied all the time, and keeps a few buckets */
+    bool is_reused : 1;    /* it is filled and emptied all the time, and keeps a few buckets */
+    bool is_secondary : 1; /* its entries belong to another table (kv_database_tables.h) */
     uint16_t refs;         /* kv_store.c: views that still read a detached table */
     uint32_t drain_place;  /* kv_table_drain: directory places left */
     uint32_t drain_bucket; /* ... and where it stands in the segment before */

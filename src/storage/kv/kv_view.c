@@ -114,7 +114,7 @@ struct kv_view *kv_view_begin(struct kv *kv)
     kv_walk_begin(&view->kept_walk, &view->kept, 0);
     view->next = kv->views;
     kv->views = view;
-    kv->views_count += 1;
+    kv->views_count++;
     kv->stats.memory_bytes += sizeof(*view);
     if (kv->tier != NULL) {
         view->first = file_take(kv->tier);
@@ -259,7 +259,7 @@ void kv_view_end(struct kv_view *view)
         link = &(*link)->next;
     }
     *link = view->next;
-    kv->views_count -= 1;
+    kv->views_count--;
     if (view->base != &kv->table) {
         view->base->refs--;
         if (view->base->refs == 0) {

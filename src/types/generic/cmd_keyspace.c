@@ -64,12 +64,13 @@ static uint64_t keys_in(const struct command_ctx *ctx, uint32_t database, uint32
                                 : kv_database(ctx->keyspace->partitions[partition], database).keys;
 }
 
-static uint32_t scan_in(const struct command_ctx *ctx, uint32_t partition, uint64_t *position,
-                        uint32_t count, const struct kv_entry *out[WALK_ROOM])
+static uint32_t scan_in(const struct command_ctx *ctx, uint32_t database, uint32_t partition,
+                        uint64_t *position, uint32_t count, const struct kv_entry *out[WALK_ROOM])
 {
     return ctx->effects != NULL
-               ? effects_scan(ctx->effects, partition, position, count, out, WALK_ROOM)
-               : kv_scan(ctx->keyspace->partitions[partition], position, count, out, WALK_ROOM);
+               ? effects_scan(ctx->effects, partition, database, position, count, out, WALK_ROOM)
+               : kv_scan_database(ctx->keyspace->partitions[partition], database, position, count,
+                                  out, WALK_ROOM);
 }
 
 static uint64_t keys_in_range(const struct command_ctx *ctx, uint32_t database)
@@ -130,7 +131,8 @@ static void walk_on(struct walk *walk, uint64_t count)
             continue;
         }
         uint32_t step = count - seen < WALK_STEP ? (uint32_t)(count - seen) : WALK_STEP;
-        uint32_t got = scan_in(walk->ctx, walk->partition, &walk->position, step, batch);
+        uint32_t got =
+            scan_in(walk->ctx, walk->database, walk->partition, &walk->position, step, batch);
         for (uint32_t i = 0; i < got && !walk->is_undecided; i++) {
             if (database_of(kv_entry_key(batch[i])) != walk->database) {
                 others++;

@@ -3,6 +3,7 @@
  */
 #include "tier_rig.h"
 
+#include "base/database_prefix.h"
 #include "storage/kv/keyspace.h"
 
 enum { KEYS = 80, VIEWS = 2, STEPS = 3000 };
@@ -206,6 +207,26 @@ TEST(only_what_the_file_has_leaves)
     CHECK(!is_cold(rig, 0));
     cool(rig);
     CHECK(is_cold(rig, 0) && !is_cold(rig, 1));
+    rig_free(rig);
+}
+
+TEST(a_small_database_is_scanned_while_its_values_leave_and_return)
+{
+    struct rig *rig = rig_new();
+    put(rig, 0, TEXT);
+    for (uint32_t i = 0; i < 100; i++) {
+        char room[KEY_BYTES];
+        struct slice key = database_key(room, 1, slice_make((const char *)&i, sizeof(i)));
+        kv_put(rig->kv, key, kv_hash(rig->kv, key), slice_from("v"), KV_NO_EXPIRY, 1);
+    }
+    cool(rig);
+    for (uint32_t round = 0; round < 2; round++) {
+        const struct kv_entry *found[2 + KV_SCAN_SLACK];
+        CHECK_EQ(is_cold(rig, 0), round == 0);
+        CHECK_EQ(kv_scan_database(rig->kv, 0, &(uint64_t){ 0 }, 2, found, ARRAY_COUNT(found)), 1);
+        CHECK(found[0] == head_of(rig->kv, 0));
+        CHECK(kv_peek(rig->kv, KEY(0), hash_of(0)) != NULL);
+    }
     rig_free(rig);
 }
 

@@ -42,8 +42,8 @@ static bool walk_next(struct walk *walk, const struct index_partitions *unbuilt)
         return false;
     }
     const struct kv_entry *entries[SCAN_KEYS + KV_SCAN_SLACK];
-    uint32_t count =
-        kv_scan(keys_of(walk), &walk->position, SCAN_KEYS, entries, ARRAY_COUNT(entries));
+    uint32_t count = kv_scan_database(keys_of(walk), /* database= */ 0, &walk->position, SCAN_KEYS,
+                                      entries, ARRAY_COUNT(entries));
     walk->keys.size = 0;
     for (uint32_t i = 0; i < count; i++) {
         struct slice key = kv_entry_key(entries[i]);
