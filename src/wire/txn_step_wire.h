@@ -217,6 +217,8 @@ enum operation_kind {
     OPERATION_WATCH,
     OPERATION_CALL,
     OPERATION_PARTITION,
+    /* Asks for the names of the keys that match a pattern.  From cluster version 0.8 on, `number`
+     * is 1 more than their database.  With 0 it asks for all databases. */
     OPERATION_NAMES,
     OPERATION_READOUT,
     OPERATION_USE,
@@ -234,7 +236,7 @@ struct operation {
     /* The operation's key, or its encoded command. */
     struct slice text;
     /* The operation's numeric argument, depending on `kind`: what reading a key may cost, a WATCH
-     * token, a command's random seed, the id of a backup export, or a time. */
+     * token, a command's random seed, the id of a backup export, a time, or a database. */
     uint64_t number;
     /* When a key is read (OPERATION_KEY), true if it was requested before.  For a command
      * (OPERATION_CALL), true if a script calls it.  For a key whose value is not sent

@@ -94,7 +94,10 @@ struct part {
      * the problem. */
     uint64_t stuck_hash;
     bool is_used, is_written;
-    bool wants_counts, has_counts, wants_names, has_names, has_readout;
+    bool wants_counts, has_counts, has_readout;
+    /* The list of requests for all key names of a database, the latest first.  It is stored in the
+     * workspace's arena. */
+    struct asked_names *names;
     /* The last request that has used this participant. */
     struct txn_request *user;
     /* The request whose run last added an operation for this participant. */
@@ -170,7 +173,7 @@ struct workspace {
      * run makes or replays. */
     uint32_t first_remote_call, next_remote_call;
     /* The KEYS patterns whose matching names were requested from all partitions, each prefixed by
-     * its size. */
+     * its names_scope and its size. */
     struct buffer patterns;
     /* The list of the batch's commands that their keys' leaders run directly, in order, stored in
      * the arena.  plain_end consumes it. */

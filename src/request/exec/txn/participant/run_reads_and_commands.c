@@ -409,23 +409,33 @@ static bool may_match(struct slice *pattern, struct slice key)
     return match == TEXT_MATCHES || match == TEXT_UNDECIDED;
 }
 
-/* Lists the partition's keys that match the pattern.  Without locks it fails at an expired key,
- * since only a lock rules out that a pending write renews it. */
-static bool run_names(struct running *running, struct slice pattern)
+/* Lists the partition's keys that the operation asks for.  Without locks it fails at an expired
+ * key, since only a lock rules out that a pending write renews it. */
+static bool run_names(struct running *running, const struct operation *operation)
 {
+    if (operation->number > DATABASES) {
+        return false;
+    }
+    struct slice pattern = operation->text;
+    bool is_of_all = operation->number == 0;
+    uint32_t database = (uint32_t)operation->number - 1;
     const struct kv_entry *entries[WALK_STEP + KV_SCAN_SLACK];
     struct buffer *names = &running->participant->scratch;
     uint64_t position = 0;
     names->size = 0;
     do {
-        uint32_t count = kv_scan(running->kv, &position, WALK_STEP, entries, ARRAY_COUNT(entries));
+        uint32_t count =
+            is_of_all ? kv_scan(running->kv, &position, WALK_STEP, entries, ARRAY_COUNT(entries))
+                      : kv_scan_database(running->kv, database, &position, WALK_STEP, entries,
+                                         ARRAY_COUNT(entries));
         for (uint32_t i = 0; i < count; i++) {
-            if (database_is_catalog(kv_entry_key(entries[i])) ||
-                !may_match(&pattern, kv_entry_key(entries[i])) || !kv_entry_check(entries[i])) {
+            struct slice key = kv_entry_key(entries[i]);
+            if ((is_of_all ? database_is_catalog(key) : database_of(key) != database) ||
+                !may_match(&pattern, key) || !kv_entry_check(entries[i])) {
                 continue;
             }
             if (!kv_entry_is_gone(entries[i], running->participant->shard->now_ms)) {
-                buffer_append_sized(names, kv_entry_key(entries[i]));
+                buffer_append_sized(names, key);
                 buffer_append_varint(names, kv_entry_type(entries[i]));
                 buffer_append_varint(names, kv_entry_expire_ms(entries[i]));
             } else if (running->holder == NULL) {
@@ -472,7 +482,7 @@ static bool run_one(struct running *running, const struct operation *operation)
             buffer_append_varint(running->results, kv_database(running->kv, database).keys);
         }
     } else if (operation->kind == OPERATION_NAMES && (has_all || running->scans_keys)) {
-        return run_names(running, operation->text);
+        return run_names(running, operation);
     } else if (operation->kind == OPERATION_READOUT && has_all) {
         buffer_append_varint(running->results,
                              readout_join(&keyspace->readouts, running->kv, running->ctx.partition,

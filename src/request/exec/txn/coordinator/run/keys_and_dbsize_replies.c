@@ -2,8 +2,8 @@
  * keys_and_dbsize_replies.c — asks every partition for its key counts and names, and builds the
  * replies to KEYS and DBSIZE from them (run.h).
  *
- * One round fetches the counts, and a list of names for each pattern of the batch.  The lists are
- * kept as they arrived, and are matched only after the locks are released.
+ * One round fetches the counts, and a list of names for each database and pattern of the batch.
+ * The lists are kept as they arrived, and are matched only after the locks are released.
  */
 #include "request/exec/txn/coordinator/run/run.h"
 
@@ -46,12 +46,19 @@ static struct slice pattern_of(const struct txn_request *request)
                : slice_from("");
 }
 
+static uint64_t scope_of(const struct txn_request *request)
+{
+    uint32_t database = 0;
+    (void)command_scope(request->record->argc, request->record->argv, &database);
+    return names_scope(request->batch->txns, database);
+}
+
 /* Returns the first KEYS of the batch whose list of names includes all names that this request
  * needs. */
 static const struct txn_request *first_covering(const struct txn_request *request)
 {
     const struct txn_request *at = batch_first(request->batch);
-    while (!is_list(at) ||
+    while (!is_list(at) || scope_of(at) != scope_of(request) ||
            (pattern_of(at).size > 0 && !slice_equal(pattern_of(at), pattern_of(request)))) {
         at = request_at(at->in_list.next);
     }
@@ -100,7 +107,8 @@ void listing_plan(struct workspace *workspace)
             request->list = first_covering(request)->list;
         } else if (is_list(request)) {
             request->list = workspace->lists_count++;
-            ask_all(workspace, &(struct operation){ OPERATION_NAMES, .text = pattern_of(request) });
+            ask_all(workspace, &(struct operation){ OPERATION_NAMES, .text = pattern_of(request),
+                                                    .number = scope_of(request) });
         }
     }
 }

@@ -211,7 +211,9 @@ static bool may_go_whole(const struct command_ctx *ctx)
 /* Runs KEYS inside a transaction, for which only the matching names have to be fetched. */
 static void run_keys(struct workspace *workspace, struct command_ctx *ctx)
 {
-    if (!workspace_need_matches(workspace, ctx->argv[1])) {
+    uint32_t database = 0;
+    (void)command_scope(ctx->argc, ctx->argv, &database);
+    if (!workspace_need_matches(workspace, database, ctx->argv[1])) {
         remote_calls_halt(workspace, ctx->reply);
         return;
     }

@@ -46,9 +46,11 @@ static inline bool copy_is_there(const struct workspace *workspace, const struct
     return copy->state == COPY_THERE || workspace->next_remote_call < copy->here_from;
 }
 void workspace_fetch_whole(struct workspace *workspace, struct copy *copy);
-/* Requests the key names that match the pattern from all partitions, in a batch that locks them
- * whole.  Returns true once all have arrived. */
-bool workspace_need_matches(struct workspace *workspace, struct slice pattern);
+/* Returns the `number` with which OPERATION_NAMES asks for the keys of a database. */
+uint64_t names_scope(const struct txns *txns, uint32_t database);
+/* Requests a database's key names that match the pattern from all partitions, in a batch that locks
+ * them whole.  Returns true once all have arrived. */
+bool workspace_need_matches(struct workspace *workspace, uint32_t database, struct slice pattern);
 /* Takes a participant's results for part->operations into the workspace.  Returns false if they are
  * malformed. */
 MUST_USE bool workspace_take(struct workspace *workspace, struct part *part, struct slice results);

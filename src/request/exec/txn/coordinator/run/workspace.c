@@ -578,24 +578,64 @@ static void counts_want(struct part *part)
     }
 }
 
-static bool has_pattern(const struct workspace *workspace, struct slice pattern)
+/* A request for all key names of one partition within a names_scope. */
+struct asked_names {
+    struct asked_names *next;
+    uint64_t scope;
+    bool have_arrived;
+};
+
+uint64_t names_scope(const struct txns *txns, uint32_t database)
+{
+    return feature_is_on(txns->shard->keyspace.cluster_version, FEATURE_DATABASE_NAMES)
+               ? (uint64_t)database + 1
+               : 0;
+}
+
+static struct asked_names *asked_names_find(const struct part *part, uint64_t scope)
+{
+    struct asked_names *asked = part->names;
+    while (asked != NULL && asked->scope != scope) {
+        asked = asked->next;
+    }
+    return asked;
+}
+
+/* Requests a partition's key names that match the pattern.  An empty pattern matches all. */
+static bool names_ask(struct part *part, uint64_t scope, struct slice pattern)
+{
+    if (!part->wants_counts ||
+        !part_ask(part, &(struct operation){ OPERATION_NAMES, .text = pattern, .number = scope })) {
+        return false;
+    }
+    if (pattern.size == 0) {
+        struct asked_names *asked = arena_alloc(&part->batch->workspace->arena, sizeof(*asked));
+        *asked = (struct asked_names){ .next = part->names, .scope = scope };
+        part->names = asked;
+    }
+    return true;
+}
+
+static bool has_pattern(const struct workspace *workspace, uint64_t scope, struct slice pattern)
 {
     for (struct wire all = wire_of(buffer_slice(&workspace->patterns)); all.left.size > 0;) {
-        if (slice_equal(wire_text(&all), pattern)) {
+        uint64_t asked_scope = wire_number(&all);
+        if (slice_equal(wire_text(&all), pattern) && asked_scope == scope) {
             return true;
         }
     }
     return false;
 }
 
-bool workspace_need_matches(struct workspace *workspace, struct slice pattern)
+bool workspace_need_matches(struct workspace *workspace, uint32_t database, struct slice pattern)
 {
+    uint64_t scope = names_scope(workspace->txns, database);
     const struct keyspace *keyspace = &workspace->txns->shard->keyspace;
     if (pattern.size > TXN_PATTERN_BYTES_MAX || workspace->patterns.size > PATTERNS_BYTES_MAX ||
         !feature_is_on(keyspace->cluster_version, FEATURE_MATCHED_NAMES)) {
         pattern = slice_from("");
     }
-    if (has_pattern(workspace, pattern) || has_pattern(workspace, slice_from(""))) {
+    if (has_pattern(workspace, scope, pattern) || has_pattern(workspace, scope, slice_from(""))) {
         /* A run that goes on without missing data may itself have requested the key names, which
          * have then not arrived yet. */
         return !workspace->remote.is_guessing;
@@ -604,20 +644,20 @@ bool workspace_need_matches(struct workspace *workspace, struct slice pattern)
     for (uint32_t p = 0; p < keyspace->count; p++) {
         struct part *part = workspace_part(workspace, p);
         counts_want(part);
-        if (!part->wants_names) {
-            are_asked &= part->wants_counts &&
-                         part_ask(part, &(struct operation){ OPERATION_NAMES, .text = pattern });
+        if (asked_names_find(part, scope) == NULL) {
+            are_asked &= names_ask(part, scope, pattern);
         }
     }
     if (are_asked) {
+        buffer_append_varint(&workspace->patterns, scope);
         buffer_append_sized(&workspace->patterns, pattern);
     }
     return are_asked && run_await(workspace);
 }
 
-/* Requests a partition's key count and, if needed, its key names.  Returns how many of its keys are
- * not in the workspace.  Each run may request the names of twice as many partitions as the last, or
- * a guess would request all where SCAN needs only one. */
+/* Requests a partition's key counts and, if needed, the database's key names.  Returns how many of
+ * those keys are not in the workspace.  Each run may request the names of twice as many partitions
+ * as the last, or a guess would request all where SCAN needs only one. */
 static uint64_t need_partition(struct remote *remote, uint32_t partition, uint32_t database,
                                bool needs_names)
 {
@@ -629,11 +669,15 @@ static uint64_t need_partition(struct remote *remote, uint32_t partition, uint32
     struct part *part = workspace_part(workspace, partition);
     part_use(workspace, part);
     counts_want(part);
-    needs_names &= !workspace->has_matches && !part->has_names;
-    if (needs_names && part->wants_counts && !part->wants_names &&
-        workspace->names_wanted < workspace->names_allowed) {
-        workspace->names_wanted++;
-        part->wants_names = part_ask(part, &(struct operation){ .kind = OPERATION_NAMES });
+    uint64_t scope = names_scope(workspace->txns, database);
+    const struct asked_names *asked = asked_names_find(part, scope);
+    needs_names &= !workspace->has_matches && (asked == NULL || !asked->have_arrived);
+    /* A partition counts once in a run, also if SWAPDB asks it for two databases. */
+    bool is_counted = part->names != NULL && !part->names->have_arrived;
+    if (needs_names && asked == NULL &&
+        (is_counted || workspace->names_wanted < workspace->names_allowed)) {
+        workspace->names_wanted += !is_counted;
+        (void)names_ask(part, scope, slice_from(""));
     }
     remote->is_guessing |= !part->has_counts || needs_names;
     uint64_t here = kv_database(workspace->kvs[partition], database).keys;
@@ -704,11 +748,17 @@ static void take_call(struct workspace *workspace, struct part *part, size_t nth
 
 /* Takes a partition's list of key names.  Until it is fetched, each key is stored as a placeholder
  * with its type and expiry, but no value. */
-static void take_names(struct workspace *workspace, struct part *part, struct wire *results)
+static void take_names(struct workspace *workspace, struct part *part,
+                       const struct operation *operation, struct wire *results)
 {
     if (part->batch->batch_class == BATCH_CLASS_SCANS) {
         listing_take(part, results);
         return;
+    }
+    if (operation->text.size == 0) {
+        struct asked_names *asked = asked_names_find(part, operation->number);
+        ASSERT(asked != NULL);
+        asked->have_arrived = true;
     }
     struct kv *kv = workspace->kvs[part->partition];
     struct wire names = wire_of(wire_text(results));
@@ -779,9 +829,8 @@ bool workspace_take(struct workspace *workspace, struct part *part, struct slice
             workspace->listed_ms = workspace->newest_ms;
             break;
         case OPERATION_NAMES:
-            take_names(workspace, part, &results);
+            take_names(workspace, part, &operation, &results);
             workspace->listed_ms = workspace->newest_ms;
-            part->has_names |= operation.text.size == 0;
             break;
         case OPERATION_READOUT:
             part->has_readout = wire_number(&results) != 0;
