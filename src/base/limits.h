@@ -17,6 +17,7 @@ enum {
     INLINE_BYTES_MAX = 64 << 10,            /* an inline command line (Redis: 64 KiB) */
     JSON_BYTES_MAX = 8 << 20,               /* a JSON request: its tree takes many times as much */
     JSON_DEPTH_MAX = 64,                    /* nesting of a JSON request */
+    COMMAND_NESTING_MAX = 8,                /* wrappers such as ONCE whose names are translated */
     REPLY_DEPTH_MAX = 128,                  /* nesting of any reply we make */
     KEY_BYTES_MAX = 64 << 10,               /* a key; well under a log entry */
     KEY_FORM_BYTES_MAX = KEY_BYTES_MAX + 8, /* with its database (base/database_prefix.h) */

@@ -79,6 +79,9 @@ struct reading {
     struct buffer *error; /* a line for each that is wrong */
     uint32_t wrong;       /* lines */
     uint32_t depth;       /* of files in files; INCLUDES_MAX: no further ones */
+    /* These name the line that is being read. */
+    const char *file;
+    uint32_t line;
     struct config_redis_notes notes;
     bool is_redis;      /* it has settings that only Redis has */
     bool saves_nothing; /* save "" */
@@ -294,6 +297,27 @@ static bool user_take(struct reading *reading, const struct slice *words, int64_
     return true;
 }
 
+/* Keeps a `rename-command` for the node, which knows the commands.  A line without any name means
+ * nothing, as a template with an empty list may write it. */
+static bool renaming_take(struct reading *reading, const struct slice *words, int64_t count,
+                          struct buffer *why)
+{
+    reading->is_redis = true;
+    if (count == 1 || (count == 2 && words[1].size == 0)) {
+        return true;
+    }
+    if (count != 3) {
+        buffer_append_text(why, CONFIG_RENAME_COMMAND ": takes a command and its new name, or \"\" "
+                                                      "to hide it");
+        return false;
+    }
+    struct buffer place = { 0 };
+    buffer_printf(&place, "%s:%u: " CONFIG_RENAME_COMMAND, reading->file, reading->line);
+    config_renaming_add(reading->config, buffer_slice(&place), words[1], words[2]);
+    buffer_free(&place);
+    return true;
+}
+
 /* False: `why` says what is wrong. */
 static bool line_assign(struct reading *reading, struct slice line, struct buffer *why)
 {
@@ -308,6 +332,8 @@ static bool line_assign(struct reading *reading, struct slice line, struct buffe
         ok = include(reading, words, count, why);
     } else if (count > 1 && config_name_equal(words[0], "user")) {
         ok = user_take(reading, words, count, why);
+    } else if (count > 0 && config_name_equal(words[0], CONFIG_RENAME_COMMAND)) {
+        ok = renaming_take(reading, words, count, why);
     } else if (count > 0) {
         ok = words_assign(reading, words, count, why);
     }
@@ -345,6 +371,8 @@ static void text_read(struct reading *reading, const char *name, struct slice te
          number++) {
         line = trimmed(line);
         why.size = 0;
+        reading->file = name;
+        reading->line = number;
         if (is_setting(line) && !line_assign(reading, line, &why)) {
             reading->wrong++;
             buffer_printf(error, "%s%s:%u: ", error->size > 0 ? "\n" : "", name, number);

@@ -122,6 +122,15 @@ static bool is_flag(const struct flags *flags, const char *name)
     return slice_equal(flags->name, slice_from(name));
 }
 
+/* Takes the two values of --rename-command.  Returns false if one is missing. */
+static bool flags_take_renaming(struct flags *flags, struct slice *out_name)
+{
+    bool has_name = flags_take_value(flags);
+    *out_name = flags->value;
+    flags->has_value = false;
+    return has_name && flags_take_value(flags);
+}
+
 static bool flags_load(struct config *config, int argc, char **argv, struct buffer *error)
 {
     struct flags flags = { .argc = argc, .argv = argv, .at = 1 };
@@ -131,6 +140,10 @@ static bool flags_load(struct config *config, int argc, char **argv, struct buff
         }
         if (is_flag(&flags, "config")) {
             (void)flags_take_value(&flags);
+        } else if (config_name_equal(flags.name, CONFIG_RENAME_COMMAND)) {
+            struct slice name;
+            (void)flags_take_renaming(&flags, &name);
+            config_renaming_add(config, slice_from("--" CONFIG_RENAME_COMMAND), name, flags.value);
         } else if (!flag_assign(config, &flags, error)) {
             return false;
         }
@@ -156,6 +169,15 @@ static enum config_outcome flags_look(int argc, char **argv, const char **out_pa
         if (is_flag(&flags, "check-config")) {
             outcome = CONFIG_CHECK;
             continue;
+        }
+        if (flags.name.size > 0 && config_name_equal(flags.name, CONFIG_RENAME_COMMAND)) {
+            struct slice name;
+            if (flags_take_renaming(&flags, &name)) {
+                continue;
+            }
+            buffer_append_text(error, "--" CONFIG_RENAME_COMMAND ": needs a command and its new "
+                                      "name, or \"\" to hide it");
+            return CONFIG_BAD_USAGE;
         }
         int id = flags.name.size > 0 ? config_option_find(flags.name) : -1;
         if (id >= 0) {

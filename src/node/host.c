@@ -520,6 +520,7 @@ void host_init(struct node *node)
         .meter = &node->meter,
         .samples = &node->shard.answers.tracer->samples,
         .acl = node->acl,
+        .command_names = node->command_names,
         .audit = &node->audit,
         .options = { .config = node->config,
                      .debug = (enum host_debug)node->config->debug_command,

@@ -109,7 +109,8 @@ static int check_config(const struct config *config)
     }
     io_tls_policy_release(&policy);
     struct buffer error = { 0 };
-    bool is_good = node_users_are_readable(config, &error);
+    bool is_good =
+        node_command_names_are_valid(config, &error) && node_users_are_readable(config, &error);
     print_lines(&error);
     buffer_free(&error);
     if (is_good) {
@@ -118,7 +119,8 @@ static int check_config(const struct config *config)
     return is_good ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
-/* Overwrites the passwords among the flags, which every user of the machine sees with `ps`. */
+/* Overwrites the passwords and the new names of commands among the flags, which every user of the
+ * machine sees with `ps`. */
 static void passwords_hide(int argc, char **argv)
 {
     for (int i = 1; i < argc; i++) {
@@ -131,6 +133,9 @@ static void passwords_hide(int argc, char **argv)
         if (id >= 0 && config_option_at((enum config_id)id)->kind == CONFIG_PASSWORD) {
             char *value = name[size] == '=' ? name + size + 1 : argv[++i];
             memset(value, '*', strlen(value));
+        } else if (config_name_equal(slice_make(name, size), CONFIG_RENAME_COMMAND)) {
+            i += name[size] == '=' ? 1 : 2;
+            memset(argv[i], '*', strlen(argv[i]));
         }
     }
 }

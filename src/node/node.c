@@ -42,6 +42,7 @@
 #include "request/route/pop_redelivery.h"
 #include "search/local_indexes.h"
 #include "services/acl/acl.h"
+#include "services/acl/command_names.h"
 #include "services/admin/admin.h"
 #include "services/push/push.h"
 #include "services/script/engine.h"
@@ -745,6 +746,7 @@ void node_deinit(struct node *node)
     }
     audit_tick(&node->audit, UINT64_MAX);
     acl_free(node->acl);
+    command_names_free(node->command_names);
     buffer_free(&node->users_followed);
     buffer_free(&node->users_file.text);
     buffer_free(&node->cluster.users);

@@ -80,6 +80,8 @@ struct node {
     uint64_t users_epoch;    /* ... and when that was looked at */
     uint64_t settings_epoch; /* of the members, when their settings were last followed */
     struct users_file users_file;
+    /* This is owned, and NULL without `rename-command`. */
+    struct command_names *command_names;
     struct host host;
     struct file_job file_job;
     struct tls_reload tls_reload;
@@ -185,6 +187,12 @@ MUST_USE int node_users_check(struct node *node, char *error, size_t error_size)
 MUST_USE bool node_is_guarded(const struct node *node, const struct config *config,
                               const struct acl_users *users, struct buffer *error);
 MUST_USE bool node_users_are_readable(const struct config *config, struct buffer *error);
+
+/* These follow and check the `rename-command` lines (node_command_names.c).  On failure `error`
+ * says which are wrong. */
+MUST_USE int node_command_names_read(struct node *node, char *error, size_t error_size);
+MUST_USE bool node_command_names_are_valid(const struct config *config, struct buffer *error);
+struct name_translator node_name_translator(const struct node *node);
 void host_users_init(struct node *node);
 /* Takes on the cluster's users, if they have changed. */
 void host_users_follow(struct node *node);

@@ -269,6 +269,7 @@ int node_listen(struct node *node, char *error, size_t error_size)
         .now_ms = node->shard.now_ms,
         .auth_required = config->requirepass[0] != '\0',
         .idle_timeout_s = config->timeout,
+        .translator = node_name_translator(node),
     };
     node->server = server_new(node->io, &options);
     node->cluster.server = node->server;
@@ -641,6 +642,7 @@ int node_start(struct node *node, struct config *config, struct io *io, struct l
     container_start(node);
     int status = fit_maxclients(node, error, error_size);
     status = status < 0 ? status : drop_missing_hosts(node, error, error_size);
+    status = status < 0 ? status : node_command_names_read(node, error, error_size);
     status = status < 0 ? status : node_users_read(node, error, error_size);
     if (status < 0) {
         return status;

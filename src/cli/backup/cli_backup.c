@@ -253,7 +253,8 @@ static bool partitions_learn(struct backup *backup)
     }
     if (partitions == 0 || partitions > PARTITIONS_MAX || HASH_SLOTS % partitions != 0) {
         return cli_fail(&backup->error,
-                        "this server does not list minidb's partitions; check -h and -p");
+                        "this server does not list minidb's partitions; check -h and -p, and that "
+                        "rename-command leaves it SHARDS");
     }
     uint32_t width = width_of(reply);
     backup->asks_all = width > 0 && !backup->is_local;

@@ -83,9 +83,7 @@ struct cli_origin cli_origin_ask(struct cli_node_pool *nodes, bool is_local, uin
 void cli_origin_warn(const struct cli_reply *reply)
 {
     struct slice why = cli_text(reply, 0);
-    /* A target without the STANDBY command may be Redis, which has no key versions, so no warning
-     * is needed. */
-    if (reply->nodes[0].kind == CLI_ERROR && !slice_begins(why, "ERR unknown command")) {
+    if (reply->nodes[0].kind == CLI_ERROR) {
         (void)fprintf(stderr, "minidb-cli: versions may be lower than at the source: %.*s\n",
                       (int)why.size, why.data);
     }

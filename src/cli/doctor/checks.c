@@ -613,6 +613,9 @@ static const char *advice_to_adopt(struct checker *checker, const char *name, co
         "appendfsync=everysec appendfsync=no strong-reads=lease strong-reads=local chaos=yes "
         "maxmemory=0 tls-cluster=no tls-cluster=optional tls-auth-clients=no "
         "tls-auth-clients=optional enable-debug-command=yes auto-upgrade=yes";
+    if (strcmp(name, "rename-command") == 0) {
+        return "Give all nodes the same `rename-command` lines, and restart those that change.";
+    }
     if (doctor_is_listed(risky, SAY("%s=%s", name, value)) ||
         (strcmp(name, "maxmemory-policy") == 0 && strcmp(value, "noeviction") != 0)) {
         return "Choose one value for all nodes. The latter gives up a protection.";

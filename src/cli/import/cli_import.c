@@ -125,8 +125,20 @@ static bool versions_raise(struct import *import, bool is_live)
     const struct slice args[] = { slice_from("STANDBY"), slice_from("RAISE"),
                                   slice_make(text, text_from_u64(origin->version, text)) };
     const struct cli_reply *reply = load_ask(&import->load, 0, args, ARRAY_COUNT(args));
-    if (reply != NULL) {
+    if (reply == NULL) {
+        return false;
+    }
+    if (!slice_begins(cli_text(reply, 0), "ERR unknown command")) {
         cli_origin_warn(reply);
+        return true;
+    }
+    /* A target without STANDBY needs no warning if it is Redis, which has no versions. */
+    reply =
+        load_ask(&import->load, 0, (struct slice[]){ slice_from("INFO"), slice_from("server") }, 2);
+    if (reply != NULL && cli_info_field(cli_text(reply, 0), "minidb_version").size > 0) {
+        (void)fputs("minidb-cli: versions may be lower than at the source: the target has no "
+                    "command STANDBY\n",
+                    stderr);
     }
     return reply != NULL;
 }

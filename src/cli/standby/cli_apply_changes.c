@@ -73,7 +73,9 @@ bool cli_apply_status(struct cli_apply *apply)
     const struct cli_reply *reply = status_ask(apply);
     if (reply != NULL && reply->nodes[0].kind == CLI_ERROR &&
         slice_begins(cli_text(reply, 0), "ERR unknown command")) {
-        return cli_fail(apply->target.error, "the target is not minidb 0.4 or later");
+        return cli_fail(
+            apply->target.error,
+            "the target is not minidb 0.4 or later, or rename-command has taken STANDBY away");
     }
     return record_take(apply, reply);
 }

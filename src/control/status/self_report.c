@@ -15,7 +15,9 @@
 #include "request/front/front.h"
 #include "request/front/search_index_sync.h"
 #include "search/local_indexes.h"
+#include "services/acl/command_names.h"
 #include "services/admin/safe_to_stop.h"
+#include "services/host/host.h"
 #include "services/search/index_stats.h"
 
 #include <inttypes.h>
@@ -91,6 +93,9 @@ static void options_write(const struct cluster *cluster, struct buffer *out)
         }
         buffer_append_byte(out, '\n');
     }
+    buffer_append_text(out, "option " CONFIG_RENAME_COMMAND " ");
+    command_names_describe(cluster->dispatch->host->command_names, cluster->meta.hash_seed, out);
+    buffer_append_byte(out, '\n');
 }
 
 static void fitness_write(const struct cluster *cluster, struct buffer *out)

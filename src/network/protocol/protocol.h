@@ -7,6 +7,7 @@
  */
 #pragma once
 
+#include "base/compiler.h"
 #include "base/slice.h"
 
 #include <stdbool.h>
@@ -34,6 +35,23 @@ struct parsed_request {
     enum consistency consistency;
     uint32_t in_database; /* "db": its number plus one; 0: the connection's */
 };
+
+struct arena;
+
+/* A hook that rewrites the names of commands in each parsed request, for `rename-command`. */
+struct name_translator {
+    /* This is NULL if all commands have their own names. */
+    void (*run)(const void *names, struct arena *arena, struct parsed_request *request);
+    const void *names;
+};
+
+static inline void names_translate(const struct name_translator *translator, struct arena *arena,
+                                   struct parsed_request *request)
+{
+    if (UNLIKELY(translator->run != NULL)) {
+        translator->run(translator->names, arena, request);
+    }
+}
 
 enum parse_result {
     PARSE_REQUEST, /* one request; `consumed` bytes of input are its */

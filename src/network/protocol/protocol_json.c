@@ -334,6 +334,15 @@ static bool args_count_ok(struct json_decoding *decoding, uint64_t count)
     return true;
 }
 
+/* Completes a request whose words have all been decoded.  Returns true. */
+static bool words_end(struct json_decoding *decoding)
+{
+    if (decoding->parser->translator != NULL) {
+        names_translate(decoding->parser->translator, decoding->arena, decoding->request);
+    }
+    return true;
+}
+
 static bool decode_command(struct json_decoding *decoding, const json_t *command)
 {
     if (!json_is_string(command)) {
@@ -344,7 +353,7 @@ static bool decode_command(struct json_decoding *decoding, const json_t *command
     if (count < 0) {
         return json_fail(decoding->parser, "unbalanced quotes in \"command\"");
     }
-    return args_count_ok(decoding, (uint64_t)count);
+    return args_count_ok(decoding, (uint64_t)count) && words_end(decoding);
 }
 
 /* ── arguments ───────────────────────────────────────────────────────────────────────────────── */
@@ -480,7 +489,7 @@ static bool decode_args(struct json_decoding *decoding, const json_t *args)
     }
     struct slice *argv = arena_alloc(decoding->arena, count * sizeof(argv[0]));
     decoding->request->argv = argv;
-    return decode_words(decoding, args, "\"args\"", argv);
+    return decode_words(decoding, args, "\"args\"", argv) && words_end(decoding);
 }
 
 /* EXEC, then of each command the number of its words and the words. */
@@ -513,7 +522,7 @@ static bool decode_multi(struct json_decoding *decoding, const json_t *commands)
         }
         argv += words;
     }
-    return true;
+    return words_end(decoding);
 }
 
 /* "if_version": the command with IFVERSION and the number behind it.  Only for those that know it:

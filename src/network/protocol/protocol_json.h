@@ -23,6 +23,9 @@ struct json_parser {
     bool is_skipping; /* the rest of a line that is too long */
     /* This owned text says what is wrong and where, after PARSE_ERROR and PARSE_FATAL. */
     char *error;
+    /* The parser translates names itself, because "if_version" depends on them.  This is borrowed,
+     * and may be NULL. */
+    const struct name_translator *translator;
 };
 
 void json_parser_init(struct json_parser *parser);

@@ -592,9 +592,15 @@ static enum parse_result parse_next(struct conn *conn, struct slice input,
         LIKELY(conn->info.login.authenticated) ? &conn->server->limits : &limits_noauth;
     struct arena *arena = &conn->server->arena;
     if (UNLIKELY(conn->is_json)) {
+        conn->json.translator = &conn->server->options.translator;
         return json_parse(&conn->json, input, limits, arena, out_request, out_consumed);
     }
-    return resp_parse(&conn->resp, input, limits, arena, out_request, out_consumed);
+    enum parse_result result =
+        resp_parse(&conn->resp, input, limits, arena, out_request, out_consumed);
+    if (LIKELY(result == PARSE_REQUEST)) {
+        names_translate(&conn->server->options.translator, &conn->server->arena, out_request);
+    }
+    return result;
 }
 
 static void consume(struct conn *conn, size_t count)
@@ -756,6 +762,9 @@ bool conn_peek(struct conn *conn, size_t *at, struct parsed_request *out_request
                    &conn->server->arena, out_request, &consumed);
     resp_parser_deinit(&parser);
     *at += consumed;
+    if (result == PARSE_REQUEST) {
+        names_translate(&conn->server->options.translator, &conn->server->arena, out_request);
+    }
     return result == PARSE_REQUEST;
 }
 

@@ -67,6 +67,7 @@ struct server_options {
     uint64_t idle_timeout_s;      /* 0: none */
     /* A connection of the Redis protocol is closed where it would get NOQUORUM or UNKNOWN. */
     bool closes_on_timeout;
+    struct name_translator translator;
     /* Before the first request of a connection whose certificate has a name.  May be NULL. */
     void (*on_named)(void *owner, struct conn *conn, struct slice name);
     /* The reply to a request with conn_info.reply_tag is complete, even if nobody reads it. */

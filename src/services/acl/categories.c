@@ -6,6 +6,7 @@
 #include "services/acl/categories.h"
 
 #include "base/assert.h"
+#include "services/acl/command_names.h"
 #include "services/table.h"
 #include "storage/values/value_ops.h"
 
@@ -78,6 +79,9 @@ struct command_view command_view_of(const struct command *command)
 
 bool command_walk_next(struct command_walk *walk, struct command_view *out)
 {
+    while (walk->id < command_rows() && command_names_hide(walk->names, command_at(walk->id))) {
+        walk->id++;
+    }
     if (walk->id == command_rows()) {
         return false;
     }

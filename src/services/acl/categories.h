@@ -19,8 +19,11 @@ struct command_view {
 
 struct command_view command_view_of(const struct command *command);
 
-/* All rows.  A zeroed walk begins. */
+struct command_names;
+
+/* This walks over all rows that `names`, which may be NULL, does not hide.  It begins at id 0. */
 struct command_walk {
+    const struct command_names *names;
     uint32_t id;
 };
 bool command_walk_next(struct command_walk *walk, struct command_view *out);

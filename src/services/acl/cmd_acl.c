@@ -142,11 +142,13 @@ void acl_cat_command(struct command_ctx *ctx)
     }
     struct command_view view;
     uint32_t count = 0;
-    for (struct command_walk walk = { 0 }; command_walk_next(&walk, &view);) {
+    for (struct command_walk walk = { .names = ctx->host->command_names };
+         command_walk_next(&walk, &view);) {
         count += acl_categories_of(&view) >> category & 1;
     }
     reply_array(ctx->reply, count);
-    for (struct command_walk walk = { 0 }; command_walk_next(&walk, &view);) {
+    for (struct command_walk walk = { .names = ctx->host->command_names };
+         command_walk_next(&walk, &view);) {
         if ((acl_categories_of(&view) >> category & 1) != 0) {
             reply_text(ctx->reply, view.name);
         }

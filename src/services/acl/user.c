@@ -253,7 +253,7 @@ static const char *apply_category(struct acl_selector *selector, const struct ac
     return NULL;
 }
 
-static bool is_absent(struct slice name)
+bool acl_name_is_absent(struct slice name)
 {
     const char *dot = memchr(name.data, '.', name.size);
     name.size = dot != NULL ? (size_t)(dot - name.data) + 1 : name.size;
@@ -286,7 +286,9 @@ static const char *apply_command(struct acl_selector *selector, const struct acl
     }
     command = command != NULL && bar != NULL ? command_subcommand_lookup(command, second) : command;
     if (command == NULL) {
-        return reading->is_stored || is_absent(first) || is_absent(name) ? NULL : unknown_name;
+        return reading->is_stored || acl_name_is_absent(first) || acl_name_is_absent(name)
+                   ? NULL
+                   : unknown_name;
     }
     uint64_t rows[ACL_ROW_WORDS] = { 0 };
     rows_add(rows, command);
@@ -310,7 +312,7 @@ static const char *apply_commands(struct acl_selector *selector, const struct ac
     }
     /* A category that minidb lacks is accepted but not recorded, because release 0.3.0 could not
      * read it back. */
-    return problem != NULL && name.data[0] == '@' && is_absent(name) ? NULL : problem;
+    return problem != NULL && name.data[0] == '@' && acl_name_is_absent(name) ? NULL : problem;
 }
 
 /* ── keys, channels and databases ────────────────────────────────────────────────────────────── */

@@ -146,6 +146,9 @@ static inline uint64_t acl_head_of(struct slice text)
     return head;
 }
 
+/* Returns true for a command or category of Redis or Valkey that minidb may lack. */
+bool acl_name_is_absent(struct slice name);
+
 static inline struct slice acl_word_text(const struct acl_word *word)
 {
     return slice_make(word->text, word->size);

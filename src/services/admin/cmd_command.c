@@ -13,6 +13,7 @@
 #include "command/xread_key_positions.h"
 #include "services/acl/categories.h"
 #include "services/acl/command_key_specs.h"
+#include "services/acl/command_names.h"
 #include "services/admin/admin.h"
 #include "services/admin/command_docs.h"
 
@@ -22,11 +23,28 @@ static void info_reply_command(struct reply *reply, const struct command *comman
 static void flags_reply(struct reply *reply, uint32_t flags);
 static void getkeys(struct command_ctx *ctx, bool with_flags);
 
-static void table_reply(struct reply *reply)
+static struct command_names *names_of(const struct command_ctx *ctx)
 {
-    reply_array(reply, command_count());
+    return ctx->host != NULL ? ctx->host->command_names : NULL;
+}
+
+/* Counts the commands that are not hidden.  A renamed one is listed under its real name. */
+static uint32_t listed_count(const struct command_names *names)
+{
+    uint32_t count = 0;
     for (uint32_t id = 0; id < command_count(); id++) {
-        info_reply_command(reply, command_at(id));
+        count += !command_names_hide(names, command_at(id));
+    }
+    return count;
+}
+
+static void table_reply(struct reply *reply, const struct command_names *names)
+{
+    reply_array(reply, listed_count(names));
+    for (uint32_t id = 0; id < command_count(); id++) {
+        if (!command_names_hide(names, command_at(id))) {
+            info_reply_command(reply, command_at(id));
+        }
     }
 }
 
@@ -38,16 +56,19 @@ void command_command(struct command_ctx *ctx)
     }
     /* Cluster clients ask at each connection, and the table never changes. */
     static struct buffer encoded[2];
+    struct command_names *names = names_of(ctx);
     enum protocol protocol = ctx->reply->protocol;
     if (protocol == PROTOCOL_JSON || ctx->reply->is_sink || ctx->reply->is_kept) {
-        table_reply(ctx->reply);
+        table_reply(ctx->reply, names);
         return;
     }
-    struct buffer *bytes = &encoded[protocol == PROTOCOL_RESP3];
+    bool is_resp3 = protocol == PROTOCOL_RESP3;
+    struct buffer *bytes =
+        names != NULL ? command_names_cached_table(names, is_resp3) : &encoded[is_resp3];
     if (bytes->size == 0) {
         struct reply reply;
         reply_begin(&reply, protocol, bytes, (struct slice){ 0 });
-        table_reply(&reply);
+        table_reply(&reply, names);
         reply_end(&reply);
     }
     reply_encoded(ctx->reply, buffer_slice(bytes));
@@ -55,7 +76,7 @@ void command_command(struct command_ctx *ctx)
 
 void command_count_command(struct command_ctx *ctx)
 {
-    reply_integer(ctx->reply, command_count());
+    reply_integer(ctx->reply, listed_count(names_of(ctx)));
 }
 
 /* COMMAND INFO [name ...]: null for unknown names. */
@@ -87,10 +108,12 @@ void command_docs_command(struct command_ctx *ctx)
         return;
     }
     if (ctx->argc == 2) {
-        reply_map(ctx->reply, command_count());
+        reply_map(ctx->reply, listed_count(names_of(ctx)));
         for (uint32_t id = 0; id < command_count(); id++) {
-            reply_text(ctx->reply, command_at(id)->name);
-            docs_reply_command(ctx->reply, command_at(id));
+            if (!command_names_hide(names_of(ctx), command_at(id))) {
+                reply_text(ctx->reply, command_at(id)->name);
+                docs_reply_command(ctx->reply, command_at(id));
+            }
         }
         return;
     }
@@ -138,11 +161,11 @@ void command_list_command(struct command_ctx *ctx)
     }
     struct command_view view;
     uint32_t count = 0;
-    for (struct command_walk walk = { 0 }; command_walk_next(&walk, &view);) {
+    for (struct command_walk walk = { .names = names_of(ctx) }; command_walk_next(&walk, &view);) {
         count += list_matches(&filter, &view);
     }
     reply_array(ctx->reply, count);
-    for (struct command_walk walk = { 0 }; command_walk_next(&walk, &view);) {
+    for (struct command_walk walk = { .names = names_of(ctx) }; command_walk_next(&walk, &view);) {
         if (list_matches(&filter, &view)) {
             reply_text(ctx->reply, view.name);
         }

@@ -35,6 +35,7 @@
 #include <errno.h>
 
 struct acl_users;
+struct command_names;
 
 /* A function that needs the operator's files may return this, having done nothing.  Its command
  * then asks for COMMAND_WAIT_FILES. */
@@ -101,6 +102,8 @@ struct host {
     struct server *server;
     struct meter *meter;
     struct acl *acl;
+    /* This is NULL if all commands have their own names. */
+    struct command_names *command_names;
     struct audit *audit; /* NULL: nothing is audited */
     struct samples *samples;
     const char *version;             /* of minidb: HELLO shows it without asking for all facts */

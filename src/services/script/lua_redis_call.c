@@ -15,6 +15,7 @@
 #include "db/overlay/remote_key_hooks.h"
 #include "search/query/schema.h"
 #include "services/acl/acl.h"
+#include "services/acl/command_names.h"
 #include "services/admin/target_node_clause.h"
 #include "services/audit/audit.h"
 #include "services/host/host.h"
@@ -55,8 +56,8 @@ static struct slice number_text(struct arena *arena, double number)
                                        : text_from_double(number, text));
 }
 
-/* Converts the Lua arguments of redis.call into *out_argv, which has room for one more argument.
- * Returns an error text, or NULL. */
+/* Converts the Lua arguments of redis.call into *out_argv, which has the real names of commands,
+ * and room for one more argument.  Returns an error text, or NULL. */
 static const char *read_arguments(lua_State *lua, struct arena *arena, struct slice **out_argv)
 {
     int count = lua_gettop(lua);
@@ -75,6 +76,10 @@ static const char *read_arguments(lua_State *lua, struct arena *arena, struct sl
         }
         argv[i] = type == LUA_TSTRING ? script_text(lua, i + 1)
                                       : number_text(arena, lua_tonumber(lua, i + 1));
+    }
+    const struct host *host = engine_of(lua)->node.host;
+    if (host != NULL && UNLIKELY(host->command_names != NULL)) {
+        command_names_translate(host->command_names, arena, (uint32_t)count, argv);
     }
     *out_argv = argv;
     return NULL;

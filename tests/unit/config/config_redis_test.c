@@ -70,12 +70,11 @@ TEST(what_has_no_effect_is_said_in_one_list)
 TEST(what_would_open_a_door_or_lose_data_is_refused_at_once)
 {
     refused(
-        "port 1\ntls-port 65536\nuser \"a b\" off\nrename-command CONFIG \"\"\nport 2\n"
+        "port 1\ntls-port 65536\nuser \"a b\" off\nrename-command CONFIG\nport 2\n"
         "replicaof 10.0.0.1 6379\nmaxmemory-policy sometimes\ntimeout -1",
         "r.conf:2: tls-port: argument must be between 0 and 65535 inclusive\n"
         "r.conf:3: user: names and rules cannot contain spaces\n"
-        "r.conf:4: rename-command: commands keep their names: what this line hides could be "
-        "called\n"
+        "r.conf:4: rename-command: takes a command and its new name, or \"\" to hide it\n"
         "r.conf:6: replicaof: nothing is copied from Redis: this node would be empty and "
         "take writes\n"
         "r.conf:7: maxmemory-policy: argument(s) must be one of the following: noeviction, "
