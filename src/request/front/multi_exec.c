@@ -162,6 +162,9 @@ struct exec {
     bool needs_check;
     /* True if the reply of some command may be long, so that its size has to be estimated. */
     bool needs_forecast;
+    /* This is true if STANDBY APPLY is not the first call, as after a WATCH.  Its changes would
+     * run as an ordinary transaction, although they may name what `rename-command` hides. */
+    bool has_late_apply;
 };
 
 /* Runs a node-local command of the transaction now, and adds its reply to the EXEC in place of the
@@ -221,6 +224,7 @@ static bool add_call(struct dispatch *dispatch, const struct request *request,
     if (audit_may_cover(command)) {
         audit_request(dispatch->host, request->conn, call, "multi");
     }
+    exec->has_late_apply |= command->run == standby_apply_command && exec->words.argc > 1;
     exec->effect |= call_effect(call);
     exec->needs_forecast |= forecast_is_needed(command, call->argc);
     exec->needs_check |= !call_is_sound(call);
@@ -285,6 +289,10 @@ static void exec_run(struct dispatch *dispatch, struct request *request, uint32_
     if (trouble == NULL && exec.needs_check &&
         command_check(request->command, whole.argc, whole.argv) != COMMAND_FITS) {
         trouble = "EXECABORT Transaction discarded because of wrong arguments.";
+    }
+    if (trouble == NULL && exec.has_late_apply) {
+        trouble = "EXECABORT Transaction discarded because of: STANDBY APPLY must come first, "
+                  "without a WATCH before it";
     }
     if (trouble != NULL) {
         selecting_undo(exec.selecting);

@@ -170,6 +170,13 @@ class WaysIn(Case):
         self.assertEqual(plain.call(*calls((DEL_BY_OPCODE, "k"))), [1])
         self.assertIsInstance(client.call(*calls((DEL_BY_OPCODE, "k"))), wire.Error)
 
+    def test_a_watch_does_not_turn_a_standbys_changes_into_a_transaction(self) -> None:
+        _, client = self.start(*flags(("flushall", "")))
+        client.pipeline([("SET", "k", 1), ("WATCH", "other")])
+        said = client.call(*calls(APPLY, ("FLUSHALL",)))
+        self.assertEqual(client.call("GET", "k"), b"1")
+        self.assertIn("STANDBY APPLY must come first", str(said))
+
     def test_every_way_in_knows_a_new_name(self) -> None:
         server, client = self.start(*flags(*NAMES, ("once", "one"), ("exec", "run")))
         self.assertEqual(client.pipeline([
