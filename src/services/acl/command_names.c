@@ -107,14 +107,16 @@ struct buffer *command_names_cached_table(struct command_names *names, bool is_r
 /* ── the configuration ───────────────────────────────────────────────────────────────────────── */
 
 /* Handles a line whose first name is that of no command.  A file of Redis may name a command that
- * minidb lacks.  Any other name is refused, since a misspelling would leave a command open. */
+ * minidb lacks.  Any other name is refused, since a misspelling would leave a command open.  That
+ * includes the dotted names of modules, which Redis refuses in such a line too. */
 static bool excuse_unknown(struct slice name, struct buffer *error)
 {
     if (name.size > 0 && memchr(name.data, '|', name.size) != NULL) {
         buffer_append_text(error, "a subcommand keeps its name; deny it in the users' rules");
     } else if (command_lookup(name) != NULL) {
         buffer_printf(error, "an earlier line has taken the name '%.*s' away", ADMIN_QUOTED(name));
-    } else if (name.size > 0 && name.data[0] != '@' && acl_name_is_absent(name)) {
+    } else if (name.size > 0 && name.data[0] != '@' && memchr(name.data, '.', name.size) == NULL &&
+               acl_name_is_absent(name)) {
         return true;
     } else {
         buffer_printf(error, "there is no command '%.*s'", ADMIN_QUOTED(name));

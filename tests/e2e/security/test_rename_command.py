@@ -112,14 +112,16 @@ class Configuration(Case):
     def test_wrong_lines_are_named_without_the_new_name(self) -> None:
         path = self.file(f'rename-command flushal {SECRET}\nrename-command get {SECRET}\n'
                          f'rename-command set {SECRET.upper()}\nrename-command get ""\n'
-                         'rename-command config|set ""\nrename-command "" ""\n')
+                         'rename-command config|set ""\nrename-command "" ""\n'
+                         'rename-command ft.dropindx ""\nrename-command ft.dropindex ""\n')
         self.assertEqual(self.check(path), (1, "".join(
             f"minidb: {path}:{line}: rename-command: {text}\n" for line, text in (
                 (1, "there is no command 'flushal'"),
                 (3, "the new name already belongs to the command 'get'"),
                 (4, "an earlier line has taken the name 'get' away"),
                 (5, "a subcommand keeps its name; deny it in the users' rules"),
-                (6, "there is no command ''")))))
+                (6, "there is no command ''"),
+                (7, "there is no command 'ft.dropindx'")))))
         with self.assertRaisesRegex(RuntimeError, "r.conf:1: rename-command: there is no command"):
             server = harness.Server(path)
             self.addCleanup(server.__exit__, RuntimeError)
