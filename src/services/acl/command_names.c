@@ -16,7 +16,7 @@ enum naming { NAMING_REAL, NAMING_NEW, NAMING_HIDDEN };
 
 struct new_name {
     const struct command *command;
-    /* The name in lower case, which is owned. */
+    /* This owned text is the name in lower case. */
     struct buffer text;
 };
 
@@ -202,7 +202,7 @@ void command_names_describe(const struct command_names *names, uint64_t key, str
 struct translation {
     const struct command_names *names;
     struct arena *arena;
-    /* The number of requests that wrap the present one. */
+    /* This counts the requests that wrap the present one. */
     uint32_t depth;
 };
 
