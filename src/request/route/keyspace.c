@@ -130,6 +130,13 @@ void route_keys_in_slot(struct dispatch *dispatch, struct request *request, uint
 
 /* ── SCAN ────────────────────────────────────────────────────────────────────────────────────── */
 
+static struct cursor_format format_of(const struct dispatch *dispatch)
+{
+    const struct keyspace *keyspace = &dispatch->shard->keyspace;
+    bool is_short = feature_is_on(keyspace->cluster_version, FEATURE_SHORT_CURSORS);
+    return scan_cursor_format(keyspace, is_short ? CURSORS_SHORT : CURSORS_LONG);
+}
+
 /* The database's keys of a partition from the position on, as far as this node knows. */
 static uint64_t keys_expected(const struct dispatch *dispatch, uint32_t database,
                               uint32_t partition, uint64_t position)
@@ -143,8 +150,9 @@ static struct range range_scan(const struct dispatch *dispatch, const bool *show
                                const struct scan_request *scan)
 {
     struct range range = { .count = 0 };
-    uint32_t first = scan_cursor_partition(scan->cursor);
-    uint64_t position = scan_cursor_position(scan->cursor);
+    uint64_t place = cursor_to_place(format_of(dispatch), scan->cursor);
+    uint32_t first = scan_place_partition(place);
+    uint64_t position = scan_place_position(place);
     uint64_t expected = 0;
     for (uint32_t i = first; i < dispatch->shard->keyspace.count; i++) {
         if (range.count == SCAN_PARTS_MAX || expected >= scan->count) {
@@ -158,21 +166,24 @@ static struct range range_scan(const struct dispatch *dispatch, const bool *show
     return range;
 }
 
-/* Where each part begins, and what follows the last one. */
+/* Returns the cursors at which the parts begin, and the one that follows the last part. */
 static uint64_t *cursors_new(const struct dispatch *dispatch, const bool *shown,
                              const struct range *range, uint64_t cursor)
 {
+    struct cursor_format format = format_of(dispatch);
+    uint32_t first = scan_place_partition(cursor_to_place(format, cursor));
     uint64_t *cursors = mem_alloc((range->count + 1) * sizeof(*cursors));
     for (uint32_t i = 0; i < range->count; i++) {
-        bool is_inside = scan_cursor_partition(cursor) == range->partitions[i];
-        cursors[i] = is_inside ? cursor : scan_cursor_make(range->partitions[i], 0);
+        uint32_t partition = range->partitions[i];
+        cursors[i] =
+            partition == first ? cursor : cursor_of_place(format, scan_place_make(partition, 0));
     }
     uint32_t next = range->partitions[range->count - 1] + 1u;
     while (next < dispatch->shard->keyspace.count && !is_shown(shown, next)) {
         next++;
     }
     bool is_end = next == dispatch->shard->keyspace.count;
-    cursors[range->count] = is_end ? 0 : scan_cursor_make(next, 0);
+    cursors[range->count] = is_end ? 0 : cursor_of_place(format, scan_place_make(next, 0));
     return cursors;
 }
 
@@ -190,7 +201,8 @@ static void scan_over(struct dispatch *dispatch, struct request *request,
     for (uint32_t i = 0; i < range->count; i++) {
         char text[TEXT_I64_BYTES_MAX];
         struct asker asker = gather_part(gather, i, 0);
-        argv[1] = slice_make(text, text_from_u64(cursors[i], text));
+        uint64_t place = cursor_to_place(format_of(dispatch), cursors[i]);
+        argv[1] = slice_make(text, text_from_u64(place, text));
         part_route(dispatch, &whole, range->partitions[i], asker);
     }
     mem_free(argv);

@@ -352,12 +352,11 @@ bool items_previous(struct items_walk *walk, struct item *out_item)
     return true;
 }
 
-/* A scan cursor is the upper 48 bits of the last returned hash, plus one.  Every client can
- * represent numbers of that size. */
-enum { CURSOR_SHIFT = 16 };
+/* An item's place in a scan (base/scan_cursor.h) is the upper 48 bits of its hash. */
+enum { PLACE_BITS = 48, PLACE_SHIFT = 64 - PLACE_BITS };
 
-uint64_t items_scan(const struct items *items, uint64_t cursor, uint64_t count, items_scan_fn *fn,
-                    void *context)
+uint64_t items_scan(const struct items *items, enum cursor_form form, uint64_t cursor,
+                    uint64_t count, items_scan_fn *fn, void *context)
 {
     ASSERT(items->type != KV_LIST);
     if (items->large == NULL) {
@@ -371,19 +370,21 @@ uint64_t items_scan(const struct items *items, uint64_t cursor, uint64_t count, 
     const struct tree *tree = is_scored ? &items->large->members : &items->large->ranked;
     struct tree_walk walk;
     struct tree_item found;
-    uint64_t last = 0;
-    tree_walk_begin(&walk, tree, tree_rank(tree, cursor << CURSOR_SHIFT, (struct slice){ "", 0 }));
+    struct cursor_format format = { form, PLACE_BITS };
+    uint64_t stop = 0;
+    uint64_t from = cursor_to_place(format, cursor) << PLACE_SHIFT;
+    tree_walk_begin(&walk, tree, tree_rank(tree, from, (struct slice){ "", 0 }));
     for (uint64_t i = 0; tree_next(&walk, &found);) {
         if (stale_is(items->large, &found)) {
             /* Removed sorted set members that still await lazy cleanup do not count towards
              * `count`, so that scan cursors are the same on every replica. */
             continue;
         }
-        uint64_t at = found.order >> CURSOR_SHIFT;
-        if (i++ >= count && at != last) {
-            return last + 1;
+        uint64_t at = found.order >> PLACE_SHIFT;
+        if (i++ >= count && at >= stop) {
+            return cursor_of_place(format, stop);
         }
-        last = at;
+        stop = cursor_next_stop(format, at + 1);
         struct item item = { .member = found.key, .value = found.value };
         if (is_scored) {
             memcpy(&item.score, found.value.data, sizeof(item.score));

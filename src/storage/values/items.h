@@ -27,6 +27,7 @@
 #pragma once
 
 #include "base/compiler.h"
+#include "base/scan_cursor.h"
 #include "base/slice.h"
 #include "storage/btree/tree.h"
 #include "storage/kv/kv_store.h"
@@ -148,8 +149,8 @@ uint32_t items_next_elements(struct items_walk *walk, uint32_t max, struct slice
  * items from the cursor on (0 to start), or all of a small collection, and returns the next cursor
  * (0 at the end).  An item that exists during the whole scan is always returned. */
 typedef void items_scan_fn(void *context, const struct item *item);
-uint64_t items_scan(const struct items *items, uint64_t cursor, uint64_t count, items_scan_fn *fn,
-                    void *context);
+uint64_t items_scan(const struct items *items, enum cursor_form form, uint64_t cursor,
+                    uint64_t count, items_scan_fn *fn, void *context);
 
 /* ── changing: arguments must not point into the collection ──────────────────────────────────── */
 

@@ -78,6 +78,21 @@ const char *scan_items_request_read(uint32_t argc, const struct slice *argv, con
     return request_read(argc, argv, 2, only_names, out);
 }
 
+enum cursor_form scan_cursor_form(const struct command_ctx *ctx)
+{
+    if (command_has(ctx, FEATURE_SHORT_CURSORS)) {
+        return CURSORS_SHORT;
+    }
+    /* A logged command must give the same reply on the replicas that run an earlier release. */
+    return ctx->logged_under != 0 ? CURSORS_LEGACY : CURSORS_LONG;
+}
+
+struct cursor_format scan_cursor_format(const struct keyspace *keyspace, enum cursor_form form)
+{
+    uint32_t partition_bits = (uint32_t)__builtin_ctz(keyspace->count);
+    return (struct cursor_format){ form, partition_bits + KV_POSITION_BITS };
+}
+
 struct slice slot_filter_write(struct slot_filter filter, uint32_t database,
                                char to[SLOT_FILTER_BYTES])
 {

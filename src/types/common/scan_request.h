@@ -1,9 +1,9 @@
 /*
  * scan_request.h — what a SCAN asks for, and what its cursors mean.
  *
- * A cursor is a place in the order (partition, hash): 12 bits of partition above 40 bits of hash.
- * It stays below 2^53, so clients that keep numbers as doubles keep it exactly; nobody keeps state
- * for it; and it means the same on every node, whatever each of them holds.  0 begins and ends.
+ * SCAN walks in the order (partition, hash), so its places (base/scan_cursor.h) have the partition
+ * above 40 bits of the hash.  A cluster's number of partitions never changes, so a place means the
+ * same whatever each node holds, and however groups split or merge.
  *
  * Pure.  Read next: cmd_keyspace.c, request/route/keyspace.c.
  */
@@ -11,7 +11,9 @@
 
 #include "base/database_prefix.h"
 #include "base/limits.h"
+#include "base/scan_cursor.h"
 #include "base/slice.h"
+#include "db/command_context.h"
 #include "storage/kv/kv_store.h"
 
 enum { SCAN_COUNT_DEFAULT = 10 }; /* Redis's */
@@ -54,22 +56,27 @@ extern const char scan_pattern_too_costly[];
 extern const char keyspace_too_large[];
 enum { KEY_FRAME_BYTES = 8 }; /* what counts for that around each key of a reply */
 
-_Static_assert((uint64_t)PARTITIONS_MAX << KV_POSITION_BITS <= 1ull << 53, "cursors fit a double");
+/* Returns the form of the cursors that a running command reads and gives out. */
+enum cursor_form scan_cursor_form(const struct command_ctx *ctx);
+/* Returns the format of SCAN's cursors. */
+struct cursor_format scan_cursor_format(const struct keyspace *keyspace, enum cursor_form form);
 
-static inline uint64_t scan_cursor_make(uint32_t partition, uint64_t position)
+_Static_assert((uint64_t)PARTITIONS_MAX << KV_POSITION_BITS <= 1ull << 53, "places fit a double");
+
+static inline uint64_t scan_place_make(uint32_t partition, uint64_t position)
 {
     return ((uint64_t)partition << KV_POSITION_BITS) + (position >> (64 - KV_POSITION_BITS));
 }
 
-/* Any number is a cursor; those that were never given out are somewhere, or beyond the end. */
-static inline uint32_t scan_cursor_partition(uint64_t cursor)
+/* Returns PARTITIONS_MAX for a place that lies beyond all partitions. */
+static inline uint32_t scan_place_partition(uint64_t place)
 {
-    uint64_t partition = cursor >> KV_POSITION_BITS;
+    uint64_t partition = place >> KV_POSITION_BITS;
     return partition < PARTITIONS_MAX ? (uint32_t)partition : PARTITIONS_MAX;
 }
 
 /* Of the hash, as kv_scan takes it. */
-static inline uint64_t scan_cursor_position(uint64_t cursor)
+static inline uint64_t scan_place_position(uint64_t place)
 {
-    return cursor << (64 - KV_POSITION_BITS);
+    return place << (64 - KV_POSITION_BITS);
 }

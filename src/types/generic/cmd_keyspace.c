@@ -26,6 +26,7 @@
 enum {
     WALK_STEP = 1024, /* entries taken from a partition at once */
     WALK_ROOM = 2 * (WALK_STEP + KV_SCAN_SLACK),
+    FINISH_STEP = 4,    /* the same at the end of a page, where there are mostly none to take */
     OTHERS_MAX = 32768, /* entries of other databases that one SCAN passes */
 };
 
@@ -147,6 +148,30 @@ static void walk_on(struct walk *walk, uint64_t count)
     }
 }
 
+/* Goes on to the next place at which a page may end, and returns the cursor for that place. */
+static uint64_t walk_finish_page(struct walk *walk, struct cursor_format format)
+{
+    if (walk->partition >= range_end(walk->ctx)) {
+        return 0;
+    }
+    const struct kv_entry *batch[WALK_ROOM];
+    uint64_t place = scan_place_make(walk->partition, walk->position);
+    uint64_t stop = cursor_next_stop(format, place);
+    /* Position 0 is the end of the partition, so subtracting 1 makes it the largest hash. */
+    uint64_t last = scan_place_position(stop) - 1;
+    for (bool has_more = stop != place; has_more; has_more = walk->position - 1 < last) {
+        uint32_t got = scan_in(walk->ctx, walk->partition, &walk->position, FINISH_STEP, batch);
+        for (uint32_t i = 0; i < got && !walk->is_undecided; i++) {
+            struct slice key = kv_entry_key(batch[i]);
+            if (database_of(key) == walk->database &&
+                keyspace_hash(walk->ctx->keyspace, key) <= last && walk_wants(walk, batch[i])) {
+                walk_keep(walk, batch[i]);
+            }
+        }
+    }
+    return scan_place_partition(stop) < range_end(walk->ctx) ? cursor_of_place(format, stop) : 0;
+}
+
 /* `cursor`: SCAN's, else NULL. */
 static void walk_reply(struct walk *walk, const uint64_t *cursor)
 {
@@ -191,22 +216,24 @@ void scan_command(struct command_ctx *ctx)
         reply_error(ctx->reply, wrong);
         return;
     }
+    struct cursor_format format = scan_cursor_format(ctx->keyspace, scan_cursor_form(ctx));
+    /* A part is sent a place, because its node may be at another cluster version than the asker. */
+    uint64_t place = ctx->is_part ? request.cursor : cursor_to_place(format, request.cursor);
     struct walk walk = {
         .ctx = ctx,
         .database = request.database,
         .pattern = request.pattern,
         .has_pattern = request.has_pattern,
         .type = request.type,
-        .partition = scan_cursor_partition(request.cursor),
-        .position = scan_cursor_position(request.cursor),
+        .partition = scan_place_partition(place),
+        .position = scan_place_position(place),
     };
     if (walk.partition < range_begin(ctx)) {
         walk.partition = range_begin(ctx);
         walk.position = 0;
     }
     walk_on(&walk, request.count);
-    bool is_over = walk.partition >= range_end(ctx);
-    uint64_t cursor = is_over ? 0 : scan_cursor_make(walk.partition, walk.position);
+    uint64_t cursor = walk_finish_page(&walk, format);
     walk_reply(&walk, &cursor);
 }
 

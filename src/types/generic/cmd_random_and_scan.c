@@ -233,7 +233,8 @@ static uint64_t scan_page(const struct command_ctx *ctx, const struct items *ite
     const struct scan_request *request = found->request;
     if (request->cursor != 0 || !command_has(ctx, FEATURE_ONE_PAGE_SCANS) ||
         !fits_one_page(items)) {
-        return items_scan(items, request->cursor, request->count, found_take, found);
+        return items_scan(items, scan_cursor_form(ctx), request->cursor, request->count, found_take,
+                          found);
     }
     struct items_walk walk;
     struct item item;

@@ -736,7 +736,7 @@ TEST(scan_returns_what_stays_while_keys_come_and_go)
         do {
             uint64_t before = cursor;
             cursor = scan_step(&db, cursor, count, seen);
-            CHECK(cursor < 1ull << 53);
+            CHECK(cursor <= INT32_MAX);
             CHECK(cursor == 0 || cursor > before);
             uint32_t extra = SCAN_KEYS + (uint32_t)prng_below(&prng, SCAN_KEYS);
             (void)runf(&db, "%s key:%u x", prng_chance(&prng, 1, 2) ? "SET" : "GETSET", extra);

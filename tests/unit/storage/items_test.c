@@ -213,7 +213,7 @@ static void check_scanned(const struct list *list, const struct items *items)
     uint32_t seen = 0;
     uint64_t cursor = 0;
     do {
-        cursor = items_scan(items, cursor, 10, count_item, &seen);
+        cursor = items_scan(items, CURSORS_SHORT, cursor, 10, count_item, &seen);
     } while (cursor != 0);
     CHECK_EQ(seen, list->count);
 }

@@ -46,7 +46,8 @@ static uint64_t compare(struct items_large *zset, struct model *model)
     }
     uint64_t cursors = 0;
     model->scanned = 0;
-    for (uint64_t at = 0; (at = items_scan(&items, at, 50, on_scanned, model)) != 0;) {
+    for (uint64_t at = 0;
+         (at = items_scan(&items, CURSORS_SHORT, at, 50, on_scanned, model)) != 0;) {
         cursors += at;
     }
     CHECK(model->scanned == count && items_count(&items) == count);

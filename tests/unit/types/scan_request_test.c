@@ -1,5 +1,5 @@
 /*
- * scan_request_test.c — cursors say where they stand, and what SCAN is asked.  (Its error texts:
+ * scan_request_test.c — places say where they stand, and what SCAN is asked.  (Its error texts:
  * tests/spec/commands/keys.txt.)
  */
 #include "types/common/scan_request.h"
@@ -7,32 +7,32 @@
 #include "base/prng.h"
 #include "test.h"
 
-TEST(cursors_say_where_they_stand)
+TEST(places_say_where_they_stand)
 {
     struct prng prng;
     prng_init(&prng, 1);
-    CHECK_EQ(scan_cursor_make(0, 0), 0);
+    CHECK_EQ(scan_place_make(0, 0), 0);
     for (unsigned i = 0; i < 100000; i++) {
         uint32_t partition = (uint32_t)prng_below(&prng, PARTITIONS_MAX);
         uint64_t position = prng_next(&prng) >> (64 - KV_POSITION_BITS) << (64 - KV_POSITION_BITS);
-        uint64_t cursor = scan_cursor_make(partition, position);
-        CHECK(cursor < 1ull << 53);
-        CHECK_EQ(scan_cursor_partition(cursor), partition);
-        CHECK_EQ(scan_cursor_position(cursor), position);
+        uint64_t place = scan_place_make(partition, position);
+        CHECK(place < 1ull << 53);
+        CHECK_EQ(scan_place_partition(place), partition);
+        CHECK_EQ(scan_place_position(place), position);
     }
 }
 
-TEST(cursors_ascend_with_the_place)
+TEST(places_ascend_with_the_place)
 {
-    CHECK(scan_cursor_make(3, UINT64_MAX) < scan_cursor_make(4, 0));
-    CHECK(scan_cursor_make(4, 0) < scan_cursor_make(4, 1ull << 63));
+    CHECK(scan_place_make(3, UINT64_MAX) < scan_place_make(4, 0));
+    CHECK(scan_place_make(4, 0) < scan_place_make(4, 1ull << 63));
 }
 
-TEST(cursors_that_were_never_given_out)
+TEST(places_that_were_never_given_out)
 {
-    CHECK_EQ(scan_cursor_partition(UINT64_MAX), PARTITIONS_MAX);
-    CHECK_EQ(scan_cursor_partition(1ull << 53), PARTITIONS_MAX);
-    CHECK_EQ(scan_cursor_partition(12345), 0);
+    CHECK_EQ(scan_place_partition(UINT64_MAX), PARTITIONS_MAX);
+    CHECK_EQ(scan_place_partition(1ull << 53), PARTITIONS_MAX);
+    CHECK_EQ(scan_place_partition(12345), 0);
 }
 
 TEST(requests)

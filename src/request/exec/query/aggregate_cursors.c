@@ -11,7 +11,8 @@
 
 #include <stdlib.h>
 
-enum { ID_BITS = 53, TAG_BITS = 20 };
+/* Earlier releases make ids of 53 bits, with the same tag. */
+enum { ID_BITS = 46, TAG_BITS = 20 };
 /* The connection id given to cursors whose connection has closed.  No real connection has this
  * id. */
 enum { CLOSED_CONN = 0 };
@@ -37,17 +38,21 @@ struct cursor {
 
 /* Builds a cursor id from random bits and a tag, a hash of the node and those bits.  If two nodes
  * get the same tag, the caller can retry with other random bits. */
-uint64_t cursor_id_make(uint64_t node, uint64_t random)
+static uint64_t id_with_tag(uint64_t node, uint64_t high)
 {
     char bytes[sizeof(node)];
-    uint64_t high = max_u64(random & ((UINT64_C(1) << (ID_BITS - TAG_BITS)) - 1), 1);
     store_u64(bytes, node);
     return high << TAG_BITS | hash_key(slice_make(bytes, sizeof(bytes)), high) >> (64 - TAG_BITS);
 }
 
+uint64_t cursor_id_make(uint64_t node, uint64_t random)
+{
+    return id_with_tag(node, max_u64(random & ((UINT64_C(1) << (ID_BITS - TAG_BITS)) - 1), 1));
+}
+
 bool cursor_id_names(uint64_t id, uint64_t node)
 {
-    return id == cursor_id_make(node, id >> TAG_BITS);
+    return id == id_with_tag(node, id >> TAG_BITS);
 }
 
 /* ── the list ────────────────────────────────────────────────────────────────────────────────── */

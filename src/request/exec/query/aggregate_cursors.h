@@ -32,8 +32,8 @@ struct cursors {
 void cursors_init(struct cursors *cursors);
 void cursors_deinit(struct cursors *cursors);
 
-/* Returns an id for a cursor of `node`.  The id is never 0, and can be represented exactly as a
- * double. */
+/* Returns an id for a cursor of `node`.  The id is never 0, and has at most 14 digits, which
+ * Lua prints exactly. */
 uint64_t cursor_id_make(uint64_t node, uint64_t random);
 /* Returns true if `node` has made this cursor id.  It is also true for about one in a million other
  * nodes. */
