@@ -11,9 +11,11 @@ enum {
     ELEMENT_BYTES_MAX = 520 << 20, /* a field with its value, an entry, a commit's messages */
     REQUEST_BYTES_MAX = 1 << 30,   /* and a transaction: Redis's client-query-buffer-limit */
     SPLIT_BYTES_MAX = 128 << 20,   /* of many keys (DEL of a million): an entry a partition */
-    REQUEST_ARGS_MAX = 1 << 20,    /* Redis's own bound on a multibulk count */
+    REQUEST_ARGS_MAX = 1 << 22,    /* and a transaction: each copy of their list takes 64 MiB */
     REQUEST_NOAUTH_BYTES_MAX = 16 << 10, /* before AUTH: nobody's memory for nobody's request */
     REQUEST_NOAUTH_ARGS_MAX = 10,
+    REQUEST_ARGS_0_7_MAX = 1 << 20,         /* before cluster version 0.8 */
+    STREAM_FIELDS_MAX = 1 << 19,            /* of one entry, which is copied as one command */
     INLINE_BYTES_MAX = 64 << 10,            /* an inline command line (Redis: 64 KiB) */
     JSON_BYTES_MAX = 8 << 20,               /* a JSON request: its tree takes many times as much */
     JSON_DEPTH_MAX = 64,                    /* nesting of a JSON request */

@@ -3,6 +3,8 @@
  */
 #include "replication/adaptive_raft_timeouts.h"
 
+#include "base/compare.h"
+#include "base/endian.h"
 #include "base/features.h"
 #include "io/io.h"
 #include "io/log.h"
@@ -20,6 +22,12 @@ enum {
     /* A command has to run for this many reporting periods before the other nodes are told that
      * this node is busy. */
     BUSY_AFTER_PERIODS = 3,
+    /* A grace lasts a millisecond for so many arguments.  That is about twice the longest turn of
+     * the loop that they cause on a slow machine. */
+    GRACE_ARGS_PER_MS = 512,
+    GRACE_MS_MAX = REQUEST_ARGS_MAX / GRACE_ARGS_PER_MS,
+    /* A grace is renewed for so many times its length, since a request takes several long turns. */
+    GRACE_LENGTHS = 4,
 };
 
 /* ── slow links ──────────────────────────────────────────────────────────────────────────────── */
@@ -120,9 +128,110 @@ static void step_all(struct consensus *consensus, uint64_t node, uint64_t for_ms
     }
 }
 
+static void note_busy(struct consensus *consensus, uint64_t node)
+{
+    step_all(consensus, node, /* for_ms= */ 0);
+    for (uint32_t i = 0; i < consensus->count; i++) {
+        if (consensus->replicas[i]->leader == node) {
+            consensus->replicas[i]->leader_busy_ms = consensus->now_ms;
+        }
+    }
+}
+
+/* ── many arguments ──────────────────────────────────────────────────────────────────────────── */
+
+static void grace_send(struct consensus *consensus, uint64_t now_ms)
+{
+    char body[sizeof(uint32_t)];
+    store_u32(body, consensus->timing.grace_ms);
+    consensus->timing.asked_ms = now_ms;
+    peers_announce(consensus->peers, PEER_FRAME_BUSY, slice_make(body, sizeof(body)));
+}
+
+void timing_ask_grace(struct consensus *consensus, uint64_t argc, uint32_t cluster_version)
+{
+    struct timing *timing = &consensus->timing;
+    if (argc < GRACE_ARGS_MIN || consensus->peers == NULL ||
+        !feature_is_on(cluster_version, FEATURE_MANY_ARGUMENTS)) {
+        return;
+    }
+    uint64_t now_ms = io_clock_ns(consensus->io) / NS_PER_MS;
+    uint32_t grace_ms = (uint32_t)min_u64(argc / GRACE_ARGS_PER_MS, GRACE_MS_MAX);
+    uint64_t until_ms = now_ms + (uint64_t)GRACE_LENGTHS * grace_ms;
+    if (until_ms <= timing->asks_until_ms && grace_ms <= timing->grace_ms) {
+        return;
+    }
+    timing->stepped_ms = timing->grace_ms == 0 ? now_ms : timing->stepped_ms;
+    /* The latest request decides, so that smaller ones do not keep a long grace alive. */
+    timing->grace_ms = grace_ms;
+    timing->asks_until_ms = until_ms;
+    grace_send(consensus, now_ms);
+}
+
+/* Counts a long turn of the loop as a long command, and renews or ends this node's grace. */
+COLD static void grace_renew(struct consensus *consensus)
+{
+    struct timing *timing = &consensus->timing;
+    uint64_t now_ns = io_clock_ns(consensus->io);
+    uint64_t now_ms = now_ns / NS_PER_MS;
+    uint64_t period_ms = timing_busy_period_ms(consensus);
+    uint64_t away_ms = now_ms - timing->stepped_ms;
+    if (away_ms >= BUSY_AFTER_PERIODS * period_ms) {
+        timing->busy_ms = max_u64(timing->busy_ms, timing->excused_ms + away_ms);
+        timing->busy_until_ns = now_ns;
+    }
+    timing->stepped_ms = now_ms;
+    timing->grace_ms = now_ms < timing->asks_until_ms ? timing->grace_ms : 0;
+    if (timing->grace_ms == 0 || now_ms >= timing->asked_ms + period_ms) {
+        grace_send(consensus, now_ms);
+    }
+}
+
+static void grace_take(struct consensus *consensus, const struct peer_event *event)
+{
+    struct timing *timing = &consensus->timing;
+    uint32_t at = 0;
+    while (at < timing->graces_count && timing->graces[at].node != event->number) {
+        at++;
+    }
+    if (at < ARRAY_COUNT(timing->graces)) {
+        uint64_t grace_ms = min_u64(load_u32(event->body.data), GRACE_MS_MAX);
+        uint64_t now_ms = io_clock_ns(consensus->io) / NS_PER_MS;
+        timing->graces[at] = (struct grace){ event->number, event->link, now_ms + grace_ms };
+        timing->graces_count += at == timing->graces_count;
+    }
+}
+
+/* Acts as if each node that has a grace had said that it is busy, and forgets ended graces. */
+COLD static void graces_grant(struct consensus *consensus)
+{
+    struct timing *timing = &consensus->timing;
+    uint64_t now_ms = io_clock_ns(consensus->io) / NS_PER_MS;
+    if (now_ms < timing->granted_ms + timing_busy_period_ms(consensus)) {
+        return;
+    }
+    timing->granted_ms = now_ms;
+    for (uint32_t at = timing->graces_count; at-- > 0;) {
+        struct grace *grace = &timing->graces[at];
+        if (now_ms < grace->until_ms && peers_excuse_silence(consensus->peers, grace->link)) {
+            note_busy(consensus, grace->node);
+        } else {
+            *grace = timing->graces[--timing->graces_count];
+        }
+    }
+}
+
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
 void timing_excuse(struct consensus *consensus)
 {
     struct timing *timing = &consensus->timing;
+    if (UNLIKELY(timing->grace_ms != 0)) {
+        grace_renew(consensus);
+    }
+    if (UNLIKELY(timing->graces_count != 0)) {
+        graces_grant(consensus);
+    }
     if (UNLIKELY(timing->busy_ms != timing->excused_ms)) {
         log_event(consensus->log, LOG_DEBUG, "busy",
                   LOG_U64("ms", timing->busy_ms - timing->excused_ms));
@@ -136,11 +245,10 @@ bool timing_on_frame(struct consensus *consensus, const struct peer_event *event
     if (LIKELY(event->frame_kind != PEER_FRAME_BUSY)) {
         return false;
     }
-    step_all(consensus, event->number, /* for_ms= */ 0);
-    for (uint32_t i = 0; i < consensus->count; i++) {
-        if (consensus->replicas[i]->leader == event->number) {
-            consensus->replicas[i]->leader_busy_ms = consensus->now_ms;
-        }
+    if (event->body.size >= sizeof(uint32_t)) {
+        grace_take(consensus, event);
+    } else {
+        note_busy(consensus, event->number);
     }
     return true;
 }

@@ -13,6 +13,12 @@
  * count that time as their silence.  That ends after RAFT_BUSY_MS_MAX.  A process that dies or is
  * stopped sends nothing, and is detected as quickly as ever.
  *
+ * Many arguments.  A request with millions of arguments also blocks the loop where the keepalive
+ * thread cannot run: while it is checked, copied, routed and divided.  So a node that gets one asks
+ * the others in advance for a *grace*, in which they treat its silence as a long command.  The loop
+ * renews the grace for a while.  A process that dies loses it with its links, so only a machine
+ * that fails in that while is detected later, by one grace.
+ *
  * Only timeouts change.  Election promises and leases do not, so no guarantee depends on any of
  * this.
  *
@@ -29,8 +35,16 @@ struct consensus;
 struct peer_event;
 
 /* The frame with which a node says that it is busy with a long command.  It is sent on the RAFT
- * channel, and has no body. */
+ * channel.  It has no body, or the u32 milliseconds of a grace (FEATURE_MANY_ARGUMENTS). */
 enum { PEER_FRAME_BUSY = 51 };
+
+/* A request with fewer arguments needs no grace. */
+enum { GRACE_ARGS_MIN = 1 << 16 };
+
+/* A grace that another node has asked for.  It ends with the link on which it came. */
+struct grace {
+    uint64_t node, link, until_ms;
+};
 
 struct link_timing {
     uint64_t node;
@@ -53,6 +67,16 @@ struct timing {
     uint64_t excused_ms;
     /* The time up to which the current long command has been counted in busy_ms. */
     uint64_t busy_until_ns;
+    /* The length of the grace that this node asks for, or 0 if it asks for none. */
+    uint32_t grace_ms;
+    /* The time of the latest request for that grace, and the time at which the renewals end. */
+    uint64_t asked_ms, asks_until_ms;
+    /* The time of the latest timing_excuse during that grace. */
+    uint64_t stepped_ms;
+    /* The graces of other nodes, and the time at which they were last counted as signs of life. */
+    struct grace graces[PEER_MEMBERS_MAX];
+    uint32_t graces_count;
+    uint64_t granted_ms;
 };
 
 /* Measures the round trip to each member, and adjusts the slack of Raft's timeouts.  Call it a few
@@ -66,8 +90,11 @@ uint32_t timing_busy_period_ms(const struct consensus *consensus);
 /* Tells the other nodes that this node is busy, if a command has blocked the event loop for long
  * enough.  The loop's current iteration began at `since_ns`. */
 void timing_say_busy(struct consensus *consensus, uint64_t since_ns, uint32_t cluster_version);
+/* Asks the other nodes for a grace, if a request with `argc` arguments needs one.  Call it before
+ * the work on that request begins. */
+void timing_ask_grace(struct consensus *consensus, uint64_t argc, uint32_t cluster_version);
 /* Tells this node's Raft replicas how long it has been busy, so that they do not count that time as
- * other nodes' silence.  Call it before timers are checked. */
+ * other nodes' silence, and which nodes have a grace.  Call it before timers are checked. */
 void timing_excuse(struct consensus *consensus);
 /* Handles a frame from another node's RAFT link.  Returns true if it was a PEER_FRAME_BUSY. */
 bool timing_on_frame(struct consensus *consensus, const struct peer_event *event);

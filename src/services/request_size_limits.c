@@ -123,8 +123,9 @@ bool request_size_needs_overlay(const struct command *command, uint32_t argc,
                                 const struct slice *argv, uint8_t cluster_version)
 {
     /* EXEC gets a lower threshold, because a transaction grows when its commands are prepared for
-     * the log. */
+     * the log.  Each argument takes at least one more byte there, for its size. */
     return feature_is_on(cluster_version, FEATURE_LARGE_REQUESTS) &&
-           (command->id == COMMAND_ID_exec ? sizes_of(argc, argv).sum > REQUEST_SIZE_PLAIN_BYTES
-                                           : is_oversized(command, argc, argv));
+           (command->id == COMMAND_ID_exec
+                ? sizes_of(argc, argv).sum + (argc - 1) > REQUEST_SIZE_PLAIN_BYTES
+                : is_oversized(command, argc, argv));
 }

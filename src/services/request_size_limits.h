@@ -14,6 +14,13 @@
  * skip the size checks for it. */
 enum { REQUEST_SIZE_PLAIN_BYTES = VALUE_BYTES_MAX / 2 };
 
+/* Returns the most arguments that a request may have, or a transaction in the form of one EXEC. */
+static inline uint32_t request_args_max(uint8_t cluster_version)
+{
+    return feature_is_on(cluster_version, FEATURE_MANY_ARGUMENTS) ? REQUEST_ARGS_MAX
+                                                                  : REQUEST_ARGS_0_7_MAX;
+}
+
 /* Returns the error that refuses the request because of its size, or NULL if the size is
  * acceptable. */
 const char *request_size_error(const struct command *command, uint32_t argc,

@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "cli/backup/cli_origin_cluster_info.h"
 #include "cli/bulk_load/cli_load.h"
+#include "services/request_size_limits.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -19,15 +20,15 @@ enum {
     /* The allowance for the extra arguments that a command may need within EXEC, such as its
      * argument count and a SELECT. */
     CALL_WORDS = 5,
-    /* The size limits of one transaction.  They leave room for the progress record, and for the
-     * database prefixes that the server adds to keys. */
-    EXEC_WORDS_MAX = REQUEST_ARGS_MAX - 64,
-    EXEC_BYTES_MAX = REQUEST_BYTES_MAX - 32 * REQUEST_ARGS_MAX,
+    /* A transaction stays so far below the limits of a request.  That leaves room for the progress
+     * record, and for the database prefixes that the server adds to keys. */
+    EXEC_SPARE_WORDS = 64,
+    EXEC_BYTES_MAX = REQUEST_BYTES_MAX - (32 << 20),
 };
 
 void cli_apply_init(struct cli_apply *apply, struct cli_conn *target, struct buffer *error)
 {
-    *apply = (struct cli_apply){ .is_under_way = false };
+    *apply = (struct cli_apply){ .request_words_max = REQUEST_ARGS_0_7_MAX };
     cli_retry_client_init(&apply->target, target, error);
 }
 
@@ -406,8 +407,35 @@ static bool has_room(const struct cli_apply *apply, const struct minidb_change *
     for (size_t i = 0; i < change->count; i++) {
         bytes += change->words[i].size;
     }
-    return bytes <= EXEC_BYTES_MAX &&
-           apply->calls_words + apply->pairs_words + CALL_WORDS + change->count <= EXEC_WORDS_MAX;
+    return bytes <= EXEC_BYTES_MAX && apply->calls_words + apply->pairs_words + CALL_WORDS +
+                                              change->count + EXEC_SPARE_WORDS <=
+                                          apply->request_words_max;
+}
+
+/* Asks for the standby's cluster version if the commit has more arguments than the standby is known
+ * to accept.  The batch must be empty. */
+static bool words_max_ask(struct cli_apply *apply, const struct minidb_commit *commit)
+{
+    size_t words = EXEC_SPARE_WORDS;
+    for (size_t i = 0; i < commit->count; i++) {
+        words += CALL_WORDS + commit->changes[i].count;
+    }
+    if (words <= apply->request_words_max || apply->request_words_max == REQUEST_ARGS_MAX) {
+        return true;
+    }
+    const struct cli_reply *reply =
+        cli_apply_wait(apply) ? cli_retry_client_ask(&apply->target, "INFO server") : NULL;
+    if (reply == NULL) {
+        return false;
+    }
+    /* If the applier's user may not run INFO, the lower limit stays. */
+    struct slice name = cli_info_field(cli_text(reply, 0), "minidb_cluster_version");
+    uint64_t version = 0;
+    if (slice_begins(name, "0.") &&
+        text_to_u64(slice_make(name.data + 2, name.size - 2), &version) && version <= VERSION_MAX) {
+        apply->request_words_max = request_args_max((uint8_t)version);
+    }
+    return true;
 }
 
 /* Sends the commands before `offset` of a commit that is too large for one transaction.  Before the
@@ -431,7 +459,8 @@ bool cli_apply_commit(struct cli_apply *apply, const struct minidb_commit *commi
     if (commit->count == 0 && record->state == STANDBY_PARTIAL) {
         return true;
     }
-    if (commit->raw.size > BATCH_BYTES && !cli_apply_send(apply)) {
+    if (commit->raw.size > BATCH_BYTES &&
+        !(cli_apply_send(apply) && words_max_ask(apply, commit))) {
         return false;
     }
     for (size_t at = record->offset; at < commit->count; at++) {

@@ -33,6 +33,8 @@ struct cli_apply {
     /* The keys and values of the plain SETs that follow `calls`.  They are merged into one MSET. */
     struct buffer pairs;
     uint32_t calls_words, pairs_words;
+    /* The most arguments that the standby is known to accept in one request. */
+    uint32_t request_words_max;
     /* The database that is selected at the end of the current batch. */
     uint32_t database;
     bool is_under_way;

@@ -127,6 +127,7 @@ struct peer_link {
     uint64_t opened_ns, up_ns;
     uint64_t deadline_ns; /* in all states but UP */
     uint64_t heard_ns;    /* something was received */
+    uint64_t excused_ns;  /* peers_excuse_silence was called */
     uint64_t spoke_ns;    /* a frame was queued */
     uint64_t rtt_ns;
     uint64_t lived_ns, asked_ns; /* when the latest ping left that was answered; that was to be */

@@ -374,6 +374,34 @@ void peers_keep_alive(struct peers *peers, uint8_t kind)
     peers_flush(peers);
 }
 
+void peers_announce(struct peers *peers, uint8_t kind, struct slice body)
+{
+    for (uint32_t i = 0; i < peers->places_used; i++) {
+        struct peer_link *link = peers->links[i];
+        if (link != NULL && link->state == LINK_UP && link->channel == PEER_RAFT &&
+            link->is_outgoing) {
+            (void)peers_frame_send(peers, link->id, kind, body);
+        }
+    }
+    peers_flush(peers);
+}
+
+bool peers_excuse_silence(struct peers *peers, uint64_t link)
+{
+    const struct peer_link *known = link_find(peers, link);
+    if (known == NULL || known->state != LINK_UP) {
+        return false;
+    }
+    peers_now_update(peers);
+    for (uint32_t i = 0; i < peers->places_used; i++) {
+        struct peer_link *other = peers->links[i];
+        if (other != NULL && other->state == LINK_UP && other->number == known->number) {
+            other->excused_ns = peers->now_ns;
+        }
+    }
+    return true;
+}
+
 void peers_set_synced(struct peers *peers, uint64_t sequence)
 {
     peers->synced = sequence < PEER_SYNCED_MAX ? sequence : PEER_SYNCED_MAX;
@@ -653,6 +681,12 @@ static uint64_t link_ping_ns(const struct peer_link *link)
            (link->is_outgoing ? STEPS - 2 : STEPS - 1) * step_ns;
 }
 
+/* Returns the time from which the link's silence counts against it. */
+static uint64_t link_silent_since_ns(const struct peer_link *link)
+{
+    return link->heard_ns > link->excused_ns ? link->heard_ns : link->excused_ns;
+}
+
 static void link_tick(struct peer_link *link)
 {
     struct peers *peers = link->peers;
@@ -672,7 +706,7 @@ static void link_tick(struct peer_link *link)
         }
         return;
     }
-    if (now_ns >= link->heard_ns + options->silence_timeout_ms * NS_PER_MS) {
+    if (now_ns >= link_silent_since_ns(link) + options->silence_timeout_ms * NS_PER_MS) {
         peers->stats.silences += 1;
         link_down(link, "silent for too long");
     } else if (now_ns >= link_ping_ns(link)) {
@@ -688,7 +722,7 @@ static uint64_t link_deadline_ns(const struct peer_link *link)
         uint64_t due_ns = link->connect_ns != 0 ? link->connect_ns : link->deadline_ns;
         return link->state == LINK_DOWN ? UINT64_MAX : due_ns;
     }
-    uint64_t silence_ns = link->heard_ns + options->silence_timeout_ms * NS_PER_MS;
+    uint64_t silence_ns = link_silent_since_ns(link) + options->silence_timeout_ms * NS_PER_MS;
     uint64_t ping_ns = link_ping_ns(link);
     return silence_ns < ping_ns ? silence_ns : ping_ns;
 }
@@ -779,7 +813,7 @@ static void link_describe(const struct peer_link *link, struct peer_link_info *o
         .is_up = link->state == LINK_UP,
         .is_encrypted = link_is_encrypted(link),
         .age_ms = (now_ns - link->opened_ns) / NS_PER_MS,
-        .heard_ms = (now_ns - link->heard_ns) / NS_PER_MS,
+        .heard_ms = (now_ns - link_silent_since_ns(link)) / NS_PER_MS,
         .rtt_us = link->rtt_ns / 1000,
         .bytes_in = link->bytes_in,
         .bytes_out = link->bytes_out,

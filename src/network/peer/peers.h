@@ -124,6 +124,11 @@ uint64_t peers_measure(struct peers *peers, uint64_t number);
 /* For who stands in for the loop: says something on every link, and sends it at once.  On the RAFT
  * links that we dialed that is an empty frame of this kind; 0: a ping, as on the others. */
 void peers_keep_alive(struct peers *peers, uint8_t kind);
+/* Sends a frame on all RAFT links that this node has dialed, without waiting for the turn's end. */
+void peers_announce(struct peers *peers, uint8_t kind, struct slice body);
+/* Excuses the silence so far of all links to the member at the other end of this link.  Leases rest
+ * on peers_silent_ms, so that does not change.  Returns false if this link is no longer up. */
+MUST_USE bool peers_excuse_silence(struct peers *peers, uint64_t link);
 
 /* For a command that runs long: whether a frame of this kind, with this u64 as its body, has come
  * back over one of the RAFT links that we dialed. */

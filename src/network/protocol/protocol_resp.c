@@ -198,6 +198,26 @@ static inline enum parse_result read_bulk(struct resp_parser *parser, struct cur
     return PARSE_REQUEST;
 }
 
+/* Refuses a request that announces too many arguments, before they arrive.  They are then skipped,
+ * because a client that is still sending would get no error from a closed connection. */
+COLD static enum parse_result refuse_count(struct resp_parser *parser,
+                                           const struct parse_limits *limits, int64_t count)
+{
+    if (count > REQUEST_BYTES_MAX / SHORTEST_BULK_BYTES) {
+        return parse_fail(parser, "invalid multibulk length");
+    }
+    if (!limits->may_skip) {
+        return parse_fail(parser, "unauthenticated multibulk length");
+    }
+    parser->is_skipping = parser->is_refused = true;
+    parser->skip_args = (uint32_t)count;
+    parser->error = mem_realloc(parser->error, ERROR_BYTES);
+    (void)snprintf(parser->error, ERROR_BYTES,
+                   "the request was skipped: it has more than %u arguments%s", limits->args_max,
+                   limits->args_max < REQUEST_ARGS_MAX ? "; run CLUSTER UPGRADE" : "");
+    return PARSE_ERROR;
+}
+
 /* Reads "*<count>\r\n".  PARSE_SKIP: a count of nothing. */
 static inline enum parse_result read_header(struct resp_parser *parser, struct cursor *cursor)
 {
@@ -207,13 +227,13 @@ static inline enum parse_result read_header(struct resp_parser *parser, struct c
     if (UNLIKELY(result == LENGTH_MORE)) {
         return PARSE_MORE;
     }
-    if (UNLIKELY(result == LENGTH_BAD || count > REQUEST_ARGS_MAX)) {
+    if (UNLIKELY(result == LENGTH_BAD)) {
         return parse_fail(parser, "invalid multibulk length");
     }
-    if (UNLIKELY(count > cursor->limits->args_max)) {
-        return parse_fail(parser, "unauthenticated multibulk length");
-    }
     cursor->at = p;
+    if (UNLIKELY(count > cursor->limits->args_max)) {
+        return refuse_count(parser, cursor->limits, count);
+    }
     if (UNLIKELY(count <= 0)) {
         return PARSE_SKIP;
     }
@@ -298,9 +318,10 @@ static enum parse_result skip(struct resp_parser *parser, struct slice input,
         parser->skip_bytes -= size;
         *out_consumed = (size_t)(p - input.data);
         if (parser->skip_bytes == 0 && parser->skip_args == 0) {
-            parser->is_skipping = false;
+            bool is_refused = parser->is_refused;
+            parser->is_skipping = parser->is_refused = false;
             *out_request = (struct parsed_request){ 0 };
-            return PARSE_ERROR;
+            return is_refused ? PARSE_SKIP : PARSE_ERROR;
         }
         if (p == end) {
             return PARSE_SKIP;
@@ -357,6 +378,7 @@ static enum parse_result parse_multibulk(struct resp_parser *parser, struct slic
     if (LIKELY(!begun)) {
         enum parse_result result = read_header(parser, &cursor);
         if (UNLIKELY(result != PARSE_REQUEST)) {
+            *out_request = (struct parsed_request){ 0 };
             *out_consumed = (size_t)(cursor.at - cursor.begin);
             return result;
         }

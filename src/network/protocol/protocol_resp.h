@@ -23,6 +23,7 @@ struct resp_parser {
     size_t awaited;      /* where the argument that has arrived in part will end; 0: none has */
     const char *base;    /* where the input lay at the last call: argv points there */
     bool is_skipping;    /* the rest of a request that is too large: */
+    bool is_refused;     /* whether PARSE_ERROR was already returned for it */
     uint32_t skip_args;  /* arguments still to come */
     uint64_t skip_bytes; /* of the current one, with its line's end */
     /* This owned text says what is wrong, after PARSE_ERROR and PARSE_FATAL. */

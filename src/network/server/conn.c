@@ -670,6 +670,11 @@ bool conn_has_input(const struct conn *conn)
     return conn->fresh.size > 0 || conn->input.size != conn->input_at;
 }
 
+uint32_t conn_arguments_so_far(const struct conn *conn)
+{
+    return conn->is_json ? 0 : conn->resp.argc;
+}
+
 bool conn_may_wait(const struct conn *conn)
 {
     return !conn_has_input(conn) && !conn->is_borrowing && conn->malformed == MALFORMED_NOT &&

@@ -99,6 +99,8 @@ struct server *server_new(struct io *io, const struct server_options *options);
 void server_free(struct server *server);
 /* Of one argument, and of all: STRING_BYTES_MAX and REQUEST_BYTES_MAX at first, and at most. */
 void server_limit_arguments(struct server *server, uint64_t bytes, uint64_t request_bytes);
+/* Sets the most arguments of a request, which is REQUEST_ARGS_0_7_MAX at first. */
+void server_limit_argument_count(struct server *server, uint32_t count);
 /* The ports for clients.  A connection remembers which one it came by. */
 enum port_kind {
     PORT_PLAIN,
@@ -185,6 +187,8 @@ uint32_t server_unanswered_writers(const struct server *server);
 bool conn_next_request(struct conn *conn, struct parsed_request *out_request);
 /* True when more has arrived than was taken. */
 bool conn_has_input(const struct conn *conn);
+/* Returns how many arguments of an incomplete request have been parsed. */
+uint32_t conn_arguments_so_far(const struct conn *conn);
 /* True when nothing is left to take and what was taken stays where it is: the pass may stay open
  * while events are handled and other connections read. */
 bool conn_may_wait(const struct conn *conn);

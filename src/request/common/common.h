@@ -242,6 +242,9 @@ struct late_request *request_late(const struct dispatch *dispatch, struct reques
 /* Returns true if the read would find a key or field expired that a write in flight may have
  * renewed (shard_meets_due). */
 bool request_meets_expired(const struct dispatch *dispatch, const struct request *request);
+/* Asks the other nodes to bear this node's silence while it works on a request with `argc`
+ * arguments, if those are many (replication/adaptive_raft_timeouts.h). */
+COLD void request_ask_grace(struct dispatch *dispatch, uint64_t argc);
 /* Makes the request's arguments deterministic with command_prepare, using the current time.
  * Returns false if that has already answered the request. */
 bool request_prepare(struct dispatch *dispatch, struct request *request, struct command_ctx *ctx);

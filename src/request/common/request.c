@@ -103,6 +103,11 @@ COLD void request_deny(struct dispatch *dispatch, struct request *request,
 
 /* ── preparing ───────────────────────────────────────────────────────────────────────────────── */
 
+void request_ask_grace(struct dispatch *dispatch, uint64_t argc)
+{
+    timing_ask_grace(dispatch->shard->consensus, argc, dispatch->shard->keyspace.cluster_version);
+}
+
 bool request_prepare(struct dispatch *dispatch, struct request *request, struct command_ctx *ctx)
 {
     struct reply capture;

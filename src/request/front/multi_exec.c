@@ -236,10 +236,10 @@ static bool add_call(struct dispatch *dispatch, const struct request *request,
 /* Returns an error if the transaction is too large for one request, or else NULL. */
 static const char *exec_size_error(const struct dispatch *dispatch, const struct exec *exec)
 {
-    bool has_pieces =
-        feature_is_on(dispatch->shard->keyspace.cluster_version, FEATURE_LARGE_REQUESTS);
+    uint8_t version = dispatch->shard->keyspace.cluster_version;
+    bool has_pieces = feature_is_on(version, FEATURE_LARGE_REQUESTS);
     if (exec->words.bytes > (has_pieces ? REQUEST_BYTES_MAX : VALUE_BYTES_MAX) ||
-        exec->words.argc >= REQUEST_ARGS_MAX) {
+        exec->words.argc > request_args_max(version)) {
         return calls_too_large;
     }
     return NULL;
@@ -351,6 +351,7 @@ static void exec(struct dispatch *dispatch, struct request *request)
     struct words given;
     words_begin(&given, &dispatch->arena, request->command->name);
     if (transaction != NULL) {
+        request_ask_grace(dispatch, transaction->words);
         queue = transaction->queue;
         watches = transaction->watches;
         transaction->queue = transaction->watches = (struct buffer){ 0 };

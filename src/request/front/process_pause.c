@@ -6,6 +6,7 @@
 #include "base/compare.h"
 #include "io/log.h"
 #include "meta/members.h"
+#include "replication/consensus.h"
 #include "request/front/front.h"
 
 static const uint64_t STANDSTILL_NS = STANDSTILL_MS * UINT64_C(1000000);
@@ -29,11 +30,18 @@ COLD static void note_pause(struct dispatch *dispatch, uint64_t paused_ns)
                                  "or short of CPU time"));
 }
 
+/* Returns true if a request with many arguments explains why the loop has come back so late. */
+static bool is_within_grace(const struct dispatch *dispatch, uint64_t now_ns)
+{
+    uint64_t grace_ns = dispatch->shard->consensus->timing.grace_ms * UINT64_C(1000000);
+    return now_ns <= dispatch->front->standstill.after_ns + grace_ns;
+}
+
 void standstill_look(struct dispatch *dispatch, uint64_t now_ns)
 {
     struct standstill *standstill = &dispatch->front->standstill;
     if (UNLIKELY(now_ns > standstill->after_ns) && standstill->after_ns != 0 &&
-        dispatch->members->count > 1) {
+        dispatch->members->count > 1 && !is_within_grace(dispatch, now_ns)) {
         find_closes(dispatch->server);
         note_pause(dispatch, now_ns - standstill->after_ns + STANDSTILL_NS);
     }

@@ -110,7 +110,11 @@ static uint32_t batch_take(struct dispatch *dispatch, struct conn *conn, struct 
         request->shares_batch_time = false;
         request->is_rejected = false;
         request->wire_bytes = parsed.wire_bytes;
-        request->spool = request_is_large(request) ? conn_spool(conn) : NULL;
+        request->spool = NULL;
+        if (UNLIKELY(parsed.wire_bytes >= GRACE_ARGS_MIN)) {
+            request->spool = request_is_large(request) ? conn_spool(conn) : NULL;
+            request_ask_grace(dispatch, parsed.argc);
+        }
         stage(dispatch, request);
         const struct command *command = request->command;
         if (command == NULL || command->spread >= SPREAD_EFFECTS || block_is_for(command) ||
@@ -129,6 +133,9 @@ static uint32_t batch_take(struct dispatch *dispatch, struct conn *conn, struct 
     }
     if (count > 0) {
         batch[count - 1].is_followed = false;
+    } else if (UNLIKELY(conn_has_input(conn))) {
+        /* The parser's list of arguments already takes long to grow and to copy. */
+        request_ask_grace(dispatch, conn_arguments_so_far(conn));
     }
     return count;
 }

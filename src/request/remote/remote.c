@@ -203,6 +203,10 @@ static bool requests_run(struct forward *forward, uint64_t link, struct dictiona
              !group_exists(request.group, forward->consensus->partitions))) {
             return false;
         }
+        if (UNLIKELY(call.bytes >= GRACE_ARGS_MIN)) {
+            /* An outline has one or two bytes for each argument. */
+            request_ask_grace(forward->dispatch, outline.size > 0 ? outline.size : call.argc);
+        }
         const struct kept_group *group = forward_group(forward, request.group);
         /* The link is looked up again for each request, because running a request may close
          * links. */
@@ -238,6 +242,7 @@ static bool arguments_take(struct forward *forward, const struct peer_event *eve
     struct arrival *whole = NULL;
     bool is_good = forward_part_take(forward, event, &whole);
     if (whole != NULL) {
+        request_ask_grace(forward->dispatch, whole->outline.size);
         struct forward_wire_call call =
             forward_wire_outline_fill(buffer_slice(&whole->outline), whole->spool, &forward->args);
         (void)request_run(forward, whole->link, &whole->request, &call);

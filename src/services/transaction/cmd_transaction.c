@@ -408,7 +408,7 @@ int exec_prepare(struct command_ctx *ctx)
     bool outgrows_entry = words.bytes > VALUE_BYTES_MAX &&
                           !request_size_needs_overlay(ctx->command, ctx->argc, ctx->argv,
                                                       ctx->keyspace->cluster_version);
-    if (outgrows_entry || words.argc >= REQUEST_ARGS_MAX) {
+    if (outgrows_entry || words.argc > request_args_max(ctx->keyspace->cluster_version)) {
         reply_error(ctx->reply, calls_too_large);
         return 1;
     }

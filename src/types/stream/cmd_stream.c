@@ -192,6 +192,10 @@ int xadd_prepare(struct command_ctx *ctx)
         command_reply_arity(ctx->reply, ctx->command);
         return 1;
     }
+    if (words / 2 > STREAM_FIELDS_MAX) {
+        reply_errorf(ctx->reply, "ERR an entry may have at most %d fields", STREAM_FIELDS_MAX);
+        return 1;
+    }
     if (request.kind == ID_GIVEN && stream_id_is_zero(request.id)) {
         reply_error(ctx->reply, "ERR The ID specified in XADD must be greater than 0-0");
         return 1;

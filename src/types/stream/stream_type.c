@@ -38,8 +38,6 @@ enum {
     /* The number of entries in an RDB node, as in Redis.  It must stay below 128, because put_node
      * reserves one byte for the count. */
     NODE_ENTRIES = 100,
-    /* The most fields in one entry, which is as many as one XADD can carry. */
-    FIELDS_MAX = REQUEST_ARGS_MAX / 2,
 };
 
 /* ── reading entries ─────────────────────────────────────────────────────────────────────────── */
@@ -89,7 +87,7 @@ static bool take_packed_number(struct reading *reading, int64_t *out)
 static bool take_fields(struct reading *reading, uint32_t *out)
 {
     int64_t count = 0;
-    bool is_good = take_packed_number(reading, &count) && count > 0 && count <= FIELDS_MAX &&
+    bool is_good = take_packed_number(reading, &count) && count > 0 && count <= STREAM_FIELDS_MAX &&
                    (uint64_t)count <= reading->packed.rest.size;
     *out = (uint32_t)count;
     return is_good;

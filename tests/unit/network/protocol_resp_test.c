@@ -54,12 +54,13 @@ static void transcript(struct slice input, const struct parse_limits *limits, en
         memcpy(copy, input.data + begin, end - begin);
         struct parsed_request request = { 0 };
         size_t consumed = 0;
+        bool was_skipping = parser.is_skipping;
         enum parse_result result =
             resp_parse(&parser, slice_make(copy, end - begin), limits, &arena, &request, &consumed);
         wants_more = result == PARSE_MORE;
         if (result == PARSE_REQUEST) {
             describe(out, &request);
-        } else if (result == PARSE_SKIP && !parser.is_skipping) {
+        } else if (result == PARSE_SKIP && !parser.is_skipping && !was_skipping) {
             buffer_printf(out, "skip%zu", consumed);
         } else if (result == PARSE_ERROR) {
             buffer_printf(out, "[too large]");
@@ -127,7 +128,10 @@ TEST(request_table)
         { "SET \"a\"b\n", BAD("unbalanced quotes in request") },
         { "SET \"a\\\"\n", BAD("unbalanced quotes in request") },
         { "*1000000000\r\n", BAD("invalid multibulk length") },
-        { "*1048577\r\n", BAD("invalid multibulk length") },
+        { "*178956971\r\n", BAD("invalid multibulk length") },
+        { "*178956970\r\n", "[too large]more" },
+        { "*4194305\r\n", "[too large]more" },
+        { "*4194304\r\n", "more" },
         { "*18446744073709551615\r\n", BAD("invalid multibulk length") },
         { "*99999999999999999999999999", BAD("invalid multibulk length") },
         { "*x\r\n", BAD("invalid multibulk length") },
@@ -174,6 +178,15 @@ TEST(request_table)
     expect(slice_make("*1\r\n\0", 5), &open_limits, slice_from(BAD("expected '$', got '\\x00'")));
 }
 
+TEST(too_many_arguments_are_refused_once_and_skipped)
+{
+    struct parse_limits limits = { 2, 100, 99, true };
+    expect(slice_from("*3\r\n$1\r\na\r\n$0\r\n\r\n$5\r\nPING\n\r\n*2\r\n$1\r\na\r\n$1\r\nb\r\n"),
+           &limits, slice_from("[too large](1:a1:b)18more"));
+    expect(slice_from("*3\r\n$0\r\n\r\n$0\r\n\r\n$0\r\n\r\n*3\r\n$1\r\na\r\n"), &limits,
+           slice_from("[too large][too large]more"));
+}
+
 TEST(before_auth)
 {
     static const struct {
@@ -181,7 +194,7 @@ TEST(before_auth)
     } rows[] = {
         { "*11\r\n", BAD("unauthenticated multibulk length") },
         { "*1048576\r\n", BAD("unauthenticated multibulk length") },
-        { "*2000000\r\n", BAD("invalid multibulk length") },
+        { "*200000000\r\n", BAD("invalid multibulk length") },
         { "*10\r\n$16384\r\n", BAD("unauthenticated bulk length") },
         { "*10\r\n$536870912\r\n", BAD("unauthenticated bulk length") },
         { "*10\r\n$536870913\r\n", BAD("invalid bulk length") },

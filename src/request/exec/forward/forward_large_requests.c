@@ -287,6 +287,11 @@ uint64_t kept_due_ms(const struct forward *forward, const struct kept *kept)
         replica->leader_busy_ms <= kept->arrived_ms + RAFT_BUSY_MS_MAX) {
         progress_ms = replica->leader_busy_ms;
     }
+    /* It is also extended while this node is busy itself, since it then sends and reads nothing. */
+    uint64_t busy_ms = forward->consensus->timing.busy_until_ns / 1000000;
+    if (busy_ms > progress_ms && busy_ms <= kept->arrived_ms + RAFT_BUSY_MS_MAX) {
+        progress_ms = busy_ms;
+    }
     return (kept->since_ms > progress_ms ? kept->since_ms : progress_ms) + forward->timeout_ms;
 }
 
