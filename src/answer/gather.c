@@ -297,7 +297,7 @@ static bool is_shown(const struct gather *gather, struct slice bare)
     struct conn *conn = asker_conn(&gather->asker);
     const struct conn_info *info = conn_info(conn);
     return !conn_has_left(conn, /* waited_ms= */ 0) && info->login.authenticated &&
-           acl_may_read(acl_user_of(gather->acl, info), bare, 1u << info->settings.database);
+           acl_may_read(acl_user_of(gather->acl, info), bare, info->settings.database);
 }
 
 static void take_keys(struct gather *gather, struct slice resp)

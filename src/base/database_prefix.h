@@ -9,6 +9,11 @@
  *   user:1              database 0
  *   mark 3 user:1       database 3
  *   mark 0 mark 3 x     database 0, and its client wrote: mark 3 x
+ *   mark 0 81 2c user:1 database 300, which is 0x12c
+ *
+ * The mark followed by a byte from 16 on begins an ordinary key of database 0.  So a *high*
+ * database, from DATABASES_MIN on, has the prefix of database 0 and two more bytes: 0x8000 plus its
+ * number, big-endian.  Nothing else behind that prefix begins with a byte from 0x80 to 0x8f.
  *
  * So each key of each database has exactly one internal form, and each form is exactly one key.
  * The hash slot is computed from the key as the client wrote it, whatever the database.
@@ -41,8 +46,9 @@
  * and a record of each pop whose delivery is not acknowledged yet
  * (types/generic/unacked_pop_record.h):
  *
- *   mark 0 {t}j d q p n   tag t as below; the database d, one byte, and the hash q of its key; the
- *                         process p of the client's node, and its number n, eight bytes each
+ *   mark 0 {t}j d q p n   tag t as below; the database's low byte d, with its high byte added to
+ *                         the letter j; the hash q of its key, the process p of the client's node,
+ *                         and its number n, eight bytes each
  *
  * and, in a standby cluster, the partition's standby record (services/standby/standby.h):
  *
@@ -56,27 +62,34 @@
 #pragma once
 
 #include "base/endian.h"
+#include "base/limits.h"
 #include "base/slice.h"
 
 #include <stdint.h>
 
 enum {
-    DATABASES = 16,
-    /* The size of a key's database prefix: a 7-byte marker followed by the database number. */
-    DATABASE_MARK_BYTES = 8,
-    DATABASE_CATALOG = DATABASES,
+    /* The size of a low database's prefix: a 7-byte marker followed by the database number. */
+    DATABASE_PREFIX_BYTES_MIN = 8,
+    /* The size of a high database's prefix. */
+    DATABASE_PREFIX_BYTES_MAX = DATABASE_PREFIX_BYTES_MIN + 2,
+    /* The upper four bits of the byte that makes a prefix of database 0 that of a high one. */
+    DATABASE_HIGH_TAG = 0x80,
+    /* The number that database_of gives to hidden keys.  It is never stored or sent. */
+    DATABASE_CATALOG = DATABASES_MAX,
     /* The length of a script's name, which is its SHA-1 in lower-case hex. */
     CATALOG_SHA_DIGITS = 40,
     CATALOG_TRANSACTIONS_KEY = 7,
     CATALOG_INDEXES_KEY = 8,
     CATALOG_KEYS = 9,
-    CATALOG_KEY_BYTES = DATABASE_MARK_BYTES + 6,
-    STANDBY_KEY_BYTES = DATABASE_MARK_BYTES + 5,
-    PIECE_KEY_BYTES = DATABASE_MARK_BYTES + 10,
-    CHUNK_KEY_BYTES = DATABASE_MARK_BYTES + 26,
-    UNSETTLED_DATABASE_AT = DATABASE_MARK_BYTES + 5,
-    UNSETTLED_KEY_BYTES = UNSETTLED_DATABASE_AT + 25,
+    CATALOG_KEY_BYTES = DATABASE_PREFIX_BYTES_MIN + 6,
+    STANDBY_KEY_BYTES = DATABASE_PREFIX_BYTES_MIN + 5,
+    PIECE_KEY_BYTES = DATABASE_PREFIX_BYTES_MIN + 10,
+    CHUNK_KEY_BYTES = DATABASE_PREFIX_BYTES_MIN + 26,
+    UNSETTLED_DATABASE_AT = DATABASE_PREFIX_BYTES_MIN + 4,
+    UNSETTLED_KEY_BYTES = UNSETTLED_DATABASE_AT + 26,
 };
+_Static_assert(DATABASES_MAX <= 1 << 12, "a prefix has twelve bits for a high database");
+_Static_assert(KEY_BYTES_MAX + DATABASE_PREFIX_BYTES_MAX == KEY_FORM_BYTES_MAX, "a key fits");
 
 /* The marker that begins a key's database prefix.  It was chosen at random, so that no key written
  * before databases were supported begins with it. */
@@ -85,19 +98,30 @@ enum { DATABASE_SHIFT = 56 };
 
 static inline bool database_is_marked(struct slice key)
 {
-    const uint64_t numbers = (uint64_t)(DATABASES - 1) << DATABASE_SHIFT;
-    return key.size >= DATABASE_MARK_BYTES && (load_u64(key.data) & ~numbers) == DATABASE_MARK;
+    const uint64_t numbers = (uint64_t)(DATABASES_MIN - 1) << DATABASE_SHIFT;
+    return key.size >= DATABASE_PREFIX_BYTES_MIN &&
+           (load_u64(key.data) & ~numbers) == DATABASE_MARK;
 }
 
 static inline bool database_is_catalog(struct slice key)
 {
-    return key.size > DATABASE_MARK_BYTES && load_u64(key.data) == DATABASE_MARK &&
-           key.data[DATABASE_MARK_BYTES] == '{';
+    return key.size > DATABASE_PREFIX_BYTES_MIN && load_u64(key.data) == DATABASE_MARK &&
+           key.data[DATABASE_PREFIX_BYTES_MIN] == '{';
+}
+
+static inline bool database_is_high(struct slice key)
+{
+    return key.size >= DATABASE_PREFIX_BYTES_MAX && load_u64(key.data) == DATABASE_MARK &&
+           (key.data[DATABASE_PREFIX_BYTES_MIN] & 0xf0) == DATABASE_HIGH_TAG;
 }
 
 static inline uint32_t database_of(struct slice key)
 {
-    return !database_is_marked(key)   ? 0
+    if (!database_is_marked(key)) {
+        return 0;
+    }
+    const unsigned char *high = (const unsigned char *)key.data + DATABASE_PREFIX_BYTES_MIN;
+    return database_is_high(key)      ? (high[0] & 0x0fu) << 8 | high[1]
            : database_is_catalog(key) ? DATABASE_CATALOG
                                       : (uint32_t)(load_u64(key.data) >> DATABASE_SHIFT);
 }
@@ -105,9 +129,16 @@ static inline uint32_t database_of(struct slice key)
 /* Returns the key as the client wrote it, without its database prefix. */
 static inline struct slice database_bare(struct slice key)
 {
-    return database_is_marked(key)
-               ? slice_make(key.data + DATABASE_MARK_BYTES, key.size - DATABASE_MARK_BYTES)
-               : key;
+    if (!database_is_marked(key)) {
+        return key;
+    }
+    size_t size = database_is_high(key) ? DATABASE_PREFIX_BYTES_MAX : DATABASE_PREFIX_BYTES_MIN;
+    return slice_make(key.data + size, key.size - size);
+}
+
+static inline size_t database_prefix_size(uint32_t database)
+{
+    return database < DATABASES_MIN ? DATABASE_PREFIX_BYTES_MIN : DATABASE_PREFIX_BYTES_MAX;
 }
 
 /* Returns whether a client's key needs a database prefix.  A key of database 0 needs one only if it
@@ -117,24 +148,35 @@ static inline bool database_must_mark(uint32_t database, struct slice bare)
     return database != 0 || database_is_marked(bare);
 }
 
-/* Writes the prefix for `database` (DATABASE_MARK_BYTES bytes), and returns the address at which
+/* Writes the prefix for `database` (database_prefix_size bytes), and returns the address at which
  * the key should follow. */
 static inline char *database_mark(char *to, uint32_t database)
 {
-    store_u64(to, DATABASE_MARK | (uint64_t)database << DATABASE_SHIFT);
-    return to + DATABASE_MARK_BYTES;
+    if (database < DATABASES_MIN) {
+        store_u64(to, DATABASE_MARK | (uint64_t)database << DATABASE_SHIFT);
+        return to + DATABASE_PREFIX_BYTES_MIN;
+    }
+    store_u64(to, DATABASE_MARK);
+    to[DATABASE_PREFIX_BYTES_MIN] = (char)(DATABASE_HIGH_TAG | database >> 8);
+    to[DATABASE_PREFIX_BYTES_MIN + 1] = (char)database;
+    return to + DATABASE_PREFIX_BYTES_MAX;
+}
+
+/* Builds the prefix for `database` in `to`, and returns it. */
+static inline struct slice database_prefix(char to[DATABASE_PREFIX_BYTES_MAX], uint32_t database)
+{
+    return slice_make(to, (size_t)(database_mark(to, database) - to));
 }
 
 /* Returns the internal form of a client's key, built in `to` if it needs a database prefix.  `to`
- * must have room for the key plus DATABASE_MARK_BYTES. */
+ * must have room for the key plus DATABASE_PREFIX_BYTES_MAX. */
 static inline struct slice database_key(char *to, uint32_t database, struct slice bare)
 {
     if (!database_must_mark(database, bare)) {
         return bare;
     }
-    char *at = database_mark(to, database);
-    slice_copy(at, bare);
-    return slice_make(to, DATABASE_MARK_BYTES + bare.size);
+    slice_copy(database_mark(to, database), bare);
+    return slice_make(to, database_prefix_size(database) + bare.size);
 }
 
 /* Builds in `to` the name of one of the hidden keys that hold scripts, functions and other internal
@@ -235,10 +277,24 @@ static inline bool database_is_draft(struct slice key)
 
 static inline bool database_is_answer(struct slice key)
 {
-    return database_is_piece(key) && key.data[DATABASE_MARK_BYTES + 1] == 'a';
+    return database_is_piece(key) && key.data[DATABASE_PREFIX_BYTES_MIN + 1] == 'a';
 }
 
 static inline bool database_is_unsettled(struct slice key)
 {
     return key.size == UNSETTLED_KEY_BYTES && database_is_catalog(key);
+}
+
+/* These write and read the database of the popped key in the name of an unacknowledged pop's
+ * record. */
+static inline void database_unsettled_write(char name[UNSETTLED_KEY_BYTES], uint32_t database)
+{
+    name[UNSETTLED_DATABASE_AT] = (char)('j' + (database >> 8));
+    name[UNSETTLED_DATABASE_AT + 1] = (char)database;
+}
+
+static inline uint32_t database_unsettled_read(const char name[UNSETTLED_KEY_BYTES])
+{
+    return (uint32_t)(name[UNSETTLED_DATABASE_AT] - 'j') << 8 |
+           (uint8_t)name[UNSETTLED_DATABASE_AT + 1];
 }

@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/hybrid_clock.h"
 #include "base/prefetch.h"
+#include "base/text.h"
 
 #include <stdlib.h>
 
@@ -194,7 +195,7 @@ static bool are_records(const struct queue *queue, uint64_t through)
     for (uint64_t at = queue->tail; at < end; at += change_size(record_at(queue, at))) {
         const char *head = record_at(queue, at);
         if (end - at < CHANGE_HEAD_BYTES || end - at < change_size(head) ||
-            change_stamp(head) < least || change_stamp(head) > through) {
+            !change_is_sound(head) || change_stamp(head) < least || change_stamp(head) > through) {
             return false;
         }
         least = change_stamp(head);
@@ -274,27 +275,39 @@ static int place_compare(const void *left, const void *right)
 
 static void put_select(struct buffer *out, uint32_t database)
 {
-    buffer_printf(out, "*2\r\n$6\r\nSELECT\r\n$%d\r\n%u\r\n", database < 10 ? 1 : 2, database);
+    char digits[TEXT_I64_BYTES_MAX];
+    int size = (int)text_from_u64(database, digits);
+    buffer_printf(out, "*2\r\n$6\r\nSELECT\r\n$%d\r\n%.*s\r\n", size, size, digits);
 }
 
-/* Writes the FLUSHALL or FLUSHDB commands that the records' flags call for, and returns the number
- * of commands written. */
-static uint32_t put_flushes(struct buffer *out, uint32_t flags)
+/* Writes the FLUSHALL or FLUSHDB commands that the commit's records call for, and returns the
+ * number of commands written.  `flags` are those of all the records together. */
+static uint32_t put_flushes(struct merge *merge, uint32_t flags)
 {
+    struct buffer *out = &merge->commands;
     if ((flags & RECORD_FLUSHES_ALL) != 0) {
         buffer_append_text(out, "*1\r\n$8\r\nFLUSHALL\r\n");
         return 1;
     }
+    if (LIKELY((flags & (RECORD_FLUSHED | RECORD_FLUSHES_HIGH)) == 0)) {
+        return 0;
+    }
+    struct database_set flushed = { 0 };
+    for (size_t i = 0; i < merge->places_count; i++) {
+        struct change_record record = record_of(merge, merge->places[i]);
+        change_read_flushes(&record, &flushed);
+    }
     uint32_t count = 0;
-    for (uint32_t left = flags & RECORD_FLUSHED; left != 0; left &= left - 1) {
-        uint32_t database = (uint32_t)__builtin_ctz(left);
+    uint32_t selected = 0;
+    for (uint32_t database = 0; database_set_next(&flushed, &database); database++) {
         if (database != 0) {
             put_select(out, database);
         }
         buffer_append_text(out, "*1\r\n$7\r\nFLUSHDB\r\n");
         count += database != 0 ? 2 : 1;
+        selected = database;
     }
-    if ((flags & RECORD_FLUSHED) > 1) {
+    if (selected != 0) {
         put_select(out, 0);
         count++;
     }
@@ -343,7 +356,7 @@ bool merge_next(struct merge *merge, uint64_t last, struct commit *out)
             size += record.commands.size;
         }
         merge->commands.size = 0;
-        out->count = put_flushes(&merge->commands, flags);
+        out->count = put_flushes(merge, flags);
         if (UNLIKELY(size > KEPT_BYTES)) {
             /* A large commit gets a buffer of the exact size, because growth by doubling could
              * exceed the cursors' memory limit. */

@@ -268,18 +268,18 @@ static bool plain_option(struct options *options, const char *name)
     return true;
 }
 
-/* "0,3" as bits. */
-static bool databases_parse(const char *text, uint32_t *out)
+/* Parses a list such as "0,3". */
+static bool databases_parse(const char *text, struct database_set *out)
 {
-    *out = 0;
+    database_set_clear(out);
     for (const char *end = text; end != NULL; text = end + 1) {
         uint64_t number = 0;
         end = strchr(text, ',');
         size_t size = end != NULL ? (size_t)(end - text) : strlen(text);
-        if (!text_to_u64(slice_make(text, size), &number) || number >= 32) {
+        if (!text_to_u64(slice_make(text, size), &number) || number >= DATABASES_MAX) {
             return false;
         }
-        *out |= 1u << number;
+        database_set_add(out, number);
     }
     return true;
 }
@@ -336,7 +336,8 @@ static int value_option(struct options *options, const char *name, char *value)
     } else if (is_one_of(name, "--user", NULL)) {
         options->user = value;
     } else if (is_one_of(name, "-n", NULL)) {
-        ok = text_to_u64(slice_from(value), &options->database) && options->database < DATABASES;
+        ok =
+            text_to_u64(slice_from(value), &options->database) && options->database < DATABASES_MAX;
     } else if (is_one_of(name, "-r", NULL)) {
         options->repeat = UINT64_MAX;
         ok = strcmp(value, "-1") == 0 ||
@@ -422,7 +423,8 @@ static int changes_check(const struct options *options)
     if (options->operand != NULL || strcmp(options->keys.pattern, "*") != 0) {
         return usage_error("changes takes only ", "--from POSITION and --match PATTERN");
     }
-    if (options->database != 0 || options->move.databases != UINT32_MAX || options->is_csv) {
+    if (options->database != 0 || !database_set_is_full(&options->move.databases) ||
+        options->is_csv) {
         return usage_error("changes prints all databases, as JSON", "");
     }
     return from == NULL || position_read(slice_from(from), &position)
@@ -942,10 +944,9 @@ int main(int argc, char **argv)
     struct options options = {
         .repeat = 1,
         .keys = { .pattern = "*", .count = SCAN_COUNT_DEFAULT },
-        .move = { .databases = UINT32_MAX,
-                  .until_ms = UINT64_MAX,
-                  .until_position.stamp = UINT64_MAX },
+        .move = { .until_ms = UINT64_MAX, .until_position.stamp = UINT64_MAX },
     };
+    database_set_fill(&options.move.databases);
     int status = options_parse(&options, argc, argv);
     status = status < 0 ? options_check(&options) : status;
     if (status < 0 && needs_server(&options, argc, argv) && !variables_apply(&options)) {

@@ -16,6 +16,7 @@
 #pragma once
 
 #include "base/change_stream_position.h"
+#include "base/database_set.h"
 #include "base/text.h"
 #include "cli/cli.h"
 
@@ -28,8 +29,8 @@ enum cli_existing {
 
 struct cli_move_options {
     enum cli_existing existing;
-    /* A bit mask of the databases to copy. */
-    uint32_t databases;
+    /* The databases to copy. */
+    struct database_set databases;
     bool skips_compare;
     /* --local: back up one node's own copy of the data, which may be stale. */
     bool is_local;
@@ -84,12 +85,13 @@ static inline bool cli_move_matches(const struct cli_move_options *options, stru
            text_glob(slice_from(options->match), key, /* ignore_case= */ false);
 }
 
-/* Returns true if the bit mask `databases` selects `database`.  The mask for "all" also selects
+/* Returns true if `databases` selects `database`.  The full set also selects
  * numbers that minidb does not have, so that their keys are refused and reported instead of
  * silently skipped. */
-static inline bool cli_move_wants(uint32_t databases, uint32_t database)
+static inline bool cli_move_wants(const struct database_set *databases, uint32_t database)
 {
-    return database < 32 ? (databases >> database & 1) != 0 : databases == UINT32_MAX;
+    return database < DATABASES_MAX ? database_set_has(databases, database)
+                                    : database_set_is_full(databases);
 }
 
 /* Returns the wall-clock time in milliseconds since 1970. */

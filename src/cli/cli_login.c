@@ -79,8 +79,8 @@ const char *cli_url_parse(const char *text, struct cli_url *out)
     uint64_t database = 0;
     out->has_database = path[0] == '/' && path[1] != '\0';
     if (out->has_database &&
-        (!text_to_u64(slice_from(path + 1), &database) || database >= DATABASES)) {
-        return "the path has to be a database from 0 to 15";
+        (!text_to_u64(slice_from(path + 1), &database) || database >= DATABASES_MAX)) {
+        return "the path has to be a database from 0 to 4095";
     }
     out->database = (uint32_t)database;
     return out->host != NULL ? NULL : "the host is not valid";

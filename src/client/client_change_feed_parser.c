@@ -116,7 +116,7 @@ static bool changes_parse(struct client_commit *commit, struct slice body, uint6
         change.key = key_of(&change);
         bool selects = is_named(&change, "SELECT");
         if (selects && (change.count != 2 || !text_to_u64(word_at(&change, 1), &database) ||
-                        database >= DATABASES)) {
+                        database >= DATABASES_MAX)) {
             return false;
         }
         if (selects || (pattern != NULL && !matches(&change, pattern))) {

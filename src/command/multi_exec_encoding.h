@@ -117,15 +117,14 @@ static inline void call_enter_database(struct arena *arena, uint32_t database, s
     for (struct key_walk walk = { 0 }; command_key_next(call->command, call->argc, argv, &walk);) {
         struct slice *key = &argv[walk.at];
         if (UNLIKELY(database_must_mark(database, *key))) {
-            *key =
-                database_key(arena_alloc(arena, key->size + DATABASE_MARK_BYTES), database, *key);
+            *key = database_key(arena_alloc(arena, key->size + DATABASE_PREFIX_BYTES_MAX), database,
+                                *key);
         }
     }
     if (UNLIKELY((call->command->flags & (COMMAND_KEYSPACE | COMMAND_SCRIPT)) != 0) &&
         database_must_mark(database, argv[call->argc - 1])) {
-        char *mark = arena_alloc(arena, DATABASE_MARK_BYTES);
-        (void)database_mark(mark, database);
-        argv[call->argc++] = slice_make(mark, DATABASE_MARK_BYTES);
+        argv[call->argc++] =
+            database_prefix(arena_alloc(arena, DATABASE_PREFIX_BYTES_MAX), database);
     }
 }
 

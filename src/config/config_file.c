@@ -99,7 +99,8 @@ static void text_read(struct reading *reading, const char *name, struct slice te
 static bool count_ok(const struct config_option *option, int64_t count, struct buffer *error)
 {
     bool takes_many = option->kind == CONFIG_ADDRESSES || option->kind == CONFIG_OUTPUT_LIMIT ||
-                      option->kind == CONFIG_CONSTANT;
+                      option->kind == CONFIG_CONSTANT ||
+                      option == config_option_at(CONFIG_ID_databases);
     if (count == 0) {
         buffer_append_text(error, "needs a value");
         return false;
@@ -175,7 +176,9 @@ static bool value_assign(struct reading *reading, int id, struct slice name, str
         return redis_take(reading, name, value, why);
     }
     const struct config_option *option = config_option_at((enum config_id)id);
-    reading->is_redis |= (option->flags & CONFIG_OF_REDIS) != 0;
+    /* Another number of databases has always marked a file as Redis's, and data depends on that. */
+    reading->is_redis |= (option->flags & CONFIG_OF_REDIS) != 0 ||
+                         (id == CONFIG_ID_databases && !slice_equal_nocase(value, option->initial));
     bool is_in_vain =
         (option->flags & CONFIG_IGNORED) != 0 && !slice_equal_nocase(value, option->initial);
     return !is_in_vain || redis_take(reading, name, value, why);

@@ -390,6 +390,14 @@ static void redeliver_warn(struct config *config)
     }
 }
 
+static void databases_warn(struct config *config)
+{
+    if (config->databases > DATABASES_MAX) {
+        buffer_printf(&config->warnings, "databases %u: there are at most %d, 0 to %d\n",
+                      config->databases, DATABASES_MAX, DATABASES_MAX - 1);
+    }
+}
+
 /* A file with wrong lines is told all that is wrong with it: also what they say together, with the
  * stronger sources. */
 static void door_check(struct config *config, int argc, char **argv, char **environment,
@@ -426,6 +434,7 @@ enum config_outcome config_load(int argc, char **argv, char **environment, struc
     }
     data_dir_derive(config);
     redeliver_warn(config);
+    databases_warn(config);
     config_unix_socket_settle(config);
     return config_check(config, error) ? outcome : CONFIG_BAD;
 }

@@ -60,6 +60,7 @@ static void stamp(struct cluster *cluster)
         memcpy(cluster->meta.members, bytes.data, bytes.size);
         cluster->meta.members_size = (uint32_t)bytes.size;
         buffer_free(&bytes);
+        cluster->meta.databases = (uint16_t)cluster->members.settings.values[SETTING_DATABASES];
     }
     data_dir_set_users(cluster->data_dir, buffer_slice(&cluster->users));
     bool is_newcomer = cluster->role == NULL;

@@ -346,3 +346,13 @@ static inline bool command_has(const struct command_ctx *ctx, enum feature featu
     uint8_t version = ctx->logged_under != 0 ? ctx->logged_under : ctx->keyspace->cluster_version;
     return feature_is_on(version, feature);
 }
+
+/* Returns true if the command may name this database.  A logged command was checked before it was
+ * logged, and must not depend on when this node has learnt of a higher count. */
+static inline bool command_has_database(const struct command_ctx *ctx, int64_t database)
+{
+    uint32_t count = ctx->logged_under == 0                     ? ctx->keyspace->databases
+                     : command_has(ctx, FEATURE_MANY_DATABASES) ? DATABASES_MAX
+                                                                : DATABASES_MIN;
+    return database >= 0 && database < count;
+}

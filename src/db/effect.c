@@ -105,14 +105,14 @@ void effect_append_evict(struct buffer *body, struct slice key, bool only_volati
 void effect_append_clear_database(struct buffer *body, const struct kv *kv, uint32_t database,
                                   uint32_t part, uint32_t bits)
 {
-    char mark[DATABASE_MARK_BYTES];
-    (void)database_mark(mark, database);
+    char room[DATABASE_PREFIX_BYTES_MAX];
+    struct slice prefix = database_prefix(room, database);
     if (database == 0 && kv_database(kv, 0).keys == kv_stats(kv)->keys) {
-        effect_append_delete(body, slice_make(mark, sizeof(mark)));
+        effect_append_delete(body, prefix);
         effect_append_clear(body);
         return;
     }
-    append_head(body, EFFECT_CLEAR_DATABASE, slice_make(mark, sizeof(mark)));
+    append_head(body, EFFECT_CLEAR_DATABASE, prefix);
     buffer_append_byte(body, (char)bits);
     buffer_append_varint(body, part);
 }
@@ -308,7 +308,7 @@ static const char *read_adopt_items(const char *at, const char *end, struct effe
 static const char *read_part(const char *at, const char *end, struct effect *out)
 {
     uint64_t part = 0;
-    if (at == end || !database_is_marked(out->key) || out->key.size != DATABASE_MARK_BYTES) {
+    if (at == end || !database_is_marked(out->key) || database_bare(out->key).size != 0) {
         return NULL;
     }
     out->bits = (unsigned char)*at++;
@@ -621,7 +621,7 @@ static void run_evict_volatile(struct kv *kv, const struct effect *effect, uint6
 /* No key: that of database 0 which is empty has no mark. */
 static bool is_mark_of_0(const struct effect *effect)
 {
-    return effect->kind == EFFECT_DELETE && effect->key.size == DATABASE_MARK_BYTES &&
+    return effect->kind == EFFECT_DELETE && effect->key.size == DATABASE_PREFIX_BYTES_MIN &&
            database_is_marked(effect->key) && database_of(effect->key) == 0;
 }
 

@@ -24,6 +24,8 @@
  * Then, while moves are forced: u8 format (10).  The change is that and a u8 1, or 0 to end it, and
  * any other change may follow in its entry.
  *
+ * Then, once there are more than 16 databases: u8 format (11), u16 their number.
+ *
  * Last, if there is an assignment: u8 format (6), u16 partitions, u16 groups, u8 replicas of each,
  * and their places in the list, a byte each.  A count of 0 members then means 256.
  * A MEMBER_ADD that may go beyond 16 members is u8 format (6), u16 partitions, and the change.
@@ -48,6 +50,8 @@ enum {
     INDEPENDENT_FORMAT = 9,
     FORCE_FORMAT = 10,
     FORCE_BYTES = 1 + 1,
+    DATABASES_FORMAT = 11,
+    DATABASES_BYTES = 1 + 2,
     TEXT_HEADER_BYTES = 1 + 2,
     TEXTS_BYTES_MAX = 2 * (TEXT_HEADER_BYTES + KEY_PATTERNS_BYTES_MAX),
     WAS_ON_DEMAND = 1 << 30,
@@ -63,8 +67,8 @@ enum {
     SETTING_UPGRADE = 255, /* the form of a setting, which release 0.2.0 passes over */
     MEMBERS_HEADER_BYTES = 1 + 3 * 8 + 2,
     MEMBERS_TAIL_BYTES_MAX = 1 + FIRST_SETTINGS * 8 + 1 + MEMBERS_GONE_MAX * 16 +
-                             LAYOUT_PART_BYTES + TEXTS_BYTES_MAX + 1 + ASSIGNMENT_HEADER_BYTES +
-                             PARTITIONS_MAX * RAFT_VOTERS_MAX,
+                             LAYOUT_PART_BYTES + TEXTS_BYTES_MAX + 1 + DATABASES_BYTES +
+                             ASSIGNMENT_HEADER_BYTES + PARTITIONS_MAX * RAFT_VOTERS_MAX,
 };
 
 _Static_assert(MEMBERS_HEADER_BYTES + RAFT_CONFIG_BYTES_MAX + 1 + MEMBERS_MAX * MEMBER_BYTES_MAX +
@@ -323,6 +327,10 @@ static void settings_change(struct members *members, struct slice body)
     for (size_t at = SETTINGS_CHANGE_HEADER_BYTES; at < body.size; at += SETTING_VALUE_BYTES) {
         unsigned setting = (unsigned char)body.data[at];
         uint64_t value = load_u64(body.data + at + 1);
+        if (setting == SETTING_DATABASES &&
+            (value <= DATABASES_MIN || value < members->settings.values[setting])) {
+            continue; /* Two changes may have been proposed at once, and the count only rises. */
+        }
         if (setting < SETTINGS_COUNT && setting_takes((enum setting)setting, value)) {
             members->settings.values[setting] = value;
         } else if (setting == SETTING_UPGRADE && value > members->upgraded_to &&
@@ -703,6 +711,27 @@ static bool assignment_read(struct slice *left, struct members *out)
     return is_good;
 }
 
+static char *databases_write(const struct settings *settings, char *to)
+{
+    if (settings->values[SETTING_DATABASES] == 0) {
+        return to;
+    }
+    to[0] = DATABASES_FORMAT;
+    store_u16(to + 1, (uint16_t)settings->values[SETTING_DATABASES]);
+    return to + DATABASES_BYTES;
+}
+
+/* Takes the setting if it is next. */
+static bool databases_read(struct slice *left, struct settings *out)
+{
+    if (left->size == 0 || left->data[0] != DATABASES_FORMAT) {
+        return true;
+    }
+    const char *from = take(left, DATABASES_BYTES);
+    out->values[SETTING_DATABASES] = from != NULL ? load_u16(from + 1) : 0;
+    return out->values[SETTING_DATABASES] > DATABASES_MIN;
+}
+
 static bool tail_read(struct slice *left, struct members *out)
 {
     const char *count = take(left, 1);
@@ -733,7 +762,8 @@ static bool tail_read(struct slice *left, struct members *out)
         return false;
     }
     out->is_forced = left->size > 0 && left->data[0] == FORCE_FORMAT && take(left, 1) != NULL;
-    return (left->size == 0 || assignment_read(left, out)) && settings_are_sane(&out->settings);
+    return databases_read(left, &out->settings) &&
+           (left->size == 0 || assignment_read(left, out)) && settings_are_sane(&out->settings);
 }
 
 void members_encode(const struct members *members, struct buffer *out)
@@ -760,7 +790,7 @@ void members_encode(const struct members *members, struct buffer *out)
     if (members->is_forced) {
         *to++ = FORCE_FORMAT;
     }
-    to = assignment_write(members, to);
+    to = assignment_write(members, databases_write(&members->settings, to));
     ASSERT((size_t)(to - start) <= most);
     out->size += (size_t)(to - start);
 }

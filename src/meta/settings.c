@@ -22,6 +22,7 @@ static const struct row rows[SETTINGS_COUNT] = {
     { "down-replace-after", DOWN_REPLACE_AFTER_S, 0, DOWN_REPLACE_AFTER_S_MAX },
     { "groups", 0, 1, PARTITIONS_MAX },
     { "notify-keyspace-events", 0, SETTING_IS_SET, UINT32_MAX },
+    { "databases", 0, DATABASES_MIN, DATABASES_MAX },
 };
 
 void settings_default(struct settings *settings)
@@ -40,8 +41,8 @@ const char *setting_name(enum setting setting)
 
 bool setting_find(struct slice name, enum setting *out_setting)
 {
-    for (uint32_t i = 0; i < SETTINGS_BY_NAME; i++) {
-        if (slice_equal_nocase(name, rows[i].name)) {
+    for (uint32_t i = 0; i < SETTINGS_COUNT; i++) {
+        if (i != SETTING_KEYSPACE_EVENTS && slice_equal_nocase(name, rows[i].name)) {
             *out_setting = (enum setting)i;
             return true;
         }

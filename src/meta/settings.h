@@ -20,8 +20,9 @@ enum setting {
     SETTING_DOWN_REPLACE_AFTER, /* seconds a node is dead until others take its place; 0: never */
     SETTING_GROUPS,             /* Raft groups: a power of two, or automatic; 0: one a partition */
     SETTING_KEYSPACE_EVENTS,    /* enum event_class and SETTING_IS_SET; 0: each node has its own */
+    SETTING_DATABASES,          /* it only rises; 0: DATABASES_MIN */
     SETTINGS_COUNT,
-    SETTINGS_BY_NAME = SETTING_KEYSPACE_EVENTS, /* these are for CONFIG SET CLUSTER */
+    SETTINGS_BY_NAME = SETTING_KEYSPACE_EVENTS, /* these and databases are for CONFIG SET CLUSTER */
 };
 
 enum { SETTING_IS_SET = 1 << 30 };

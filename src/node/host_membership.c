@@ -16,6 +16,7 @@
 #include "base/text.h"
 #include "control/health/liveness.h"
 #include "control/leaders/leadership.h"
+#include "control/membership/database_count.h"
 #include "control/membership/roster_step.h"
 #include "control/moves/capacity_forecast.h"
 #include "control/moves/move_blockers.h"
@@ -27,6 +28,7 @@
 #include "replication/consensus.h"
 #include "replication/replica.h"
 #include "request/common/independent_keys.h"
+#include "services/acl/acl.h"
 #include "services/catalog/script_catalog_tables.h"
 
 #include <inttypes.h>
@@ -321,20 +323,25 @@ static enum host_failover host_failover(struct cluster *cluster, uint32_t partit
 
 static const char redeliver_name[] = "redeliver";
 static const char independent_name[] = "independent";
-enum { REDELIVER_AT = SETTINGS_BY_NAME, INDEPENDENT_AT };
+enum { REDELIVER_AT = SETTINGS_BY_NAME, INDEPENDENT_AT, DATABASES_AT };
 
 static const char *host_setting_name(uint32_t at)
 {
     return at < SETTINGS_BY_NAME  ? setting_name((enum setting)at)
            : at == REDELIVER_AT   ? redeliver_name
            : at == INDEPENDENT_AT ? independent_name
+           : at == DATABASES_AT   ? setting_name(SETTING_DATABASES)
                                   : NULL;
 }
 
 static void host_setting_get(struct cluster *cluster, uint32_t at, struct buffer *out)
 {
     const struct text_settings *texts = &cluster->members.settings.texts;
-    ASSERT(at <= INDEPENDENT_AT);
+    ASSERT(at <= DATABASES_AT);
+    if (at == DATABASES_AT) {
+        buffer_printf(out, "%u", database_count(cluster));
+        return;
+    }
     if (at >= SETTINGS_BY_NAME) {
         buffer_append_text(out, at == REDELIVER_AT ? texts->redeliver.patterns
                                                    : texts->independent.patterns);
@@ -463,6 +470,44 @@ static bool asks_for_room(struct cluster *cluster, const struct roster_change *c
     return asks;
 }
 
+/* Returns false, and writes the error, if the count of databases cannot become `count`. */
+static bool databases_may_be(const struct cluster *cluster, uint64_t count, struct buffer *error)
+{
+    if (count < database_count(cluster)) {
+        buffer_printf(error,
+                      "ERR CONFIG SET failed (possibly related to argument 'databases') - there "
+                      "are %u, and their number cannot be lowered",
+                      database_count(cluster));
+        return false;
+    }
+    if (!feature_is_on(cluster->meta.cluster_version, FEATURE_MANY_DATABASES)) {
+        buffer_printf(error, "ERR databases needs cluster version 0.8: %s",
+                      cluster->upgrade.advice);
+        return false;
+    }
+    return true;
+}
+
+/* Of the settings, a standalone node has only the count of databases. */
+static enum host_change settings_set_alone(struct cluster *cluster,
+                                           const struct roster_change *change, struct buffer *error)
+{
+    if (change->settings_count != 1 || change->settings[0].setting != SETTING_DATABASES ||
+        change->texts.redeliver.is_set || change->texts.independent.is_set) {
+        return refused(
+            error,
+            change->settings_count == 0 && !change->texts.independent.is_set
+                ? "ERR this node is standalone; use CONFIG SET redeliver"
+                : "ERR this node is standalone; set cluster options after another node has joined");
+    }
+    uint32_t count = (uint32_t)change->settings[0].value;
+    if (count > database_count(cluster) && database_count_raise_alone(cluster, count) < 0) {
+        return refused(error, "ERR the meta file cannot be written; see the log");
+    }
+    host_databases_follow(OWNER_OF(cluster, struct node, cluster));
+    return HOST_CHANGE_DONE;
+}
+
 static enum host_change host_settings_set(struct cluster *cluster, const struct slice *pairs,
                                           uint32_t count, bool is_forced, struct buffer *error)
 {
@@ -478,6 +523,10 @@ static enum host_change host_settings_set(struct cluster *cluster, const struct 
             !feature_is_on(cluster->meta.cluster_version, FEATURE_ON_DEMAND)) {
             buffer_printf(error, "ERR groups on-demand needs cluster version 0.5: %s",
                           cluster->upgrade.advice);
+            return HOST_CHANGE_REFUSED;
+        }
+        if (setting == SETTING_DATABASES &&
+            !databases_may_be(cluster, change.settings[i].value, error)) {
             return HOST_CHANGE_REFUSED;
         }
         if (setting == SETTING_GROUPS) {
@@ -503,11 +552,7 @@ static enum host_change host_settings_set(struct cluster *cluster, const struct 
         return HOST_CHANGE_REFUSED;
     }
     if (cluster->consensus->is_lone) {
-        return refused(
-            error,
-            change.settings_count == 0 && !change.texts.independent.is_set
-                ? "ERR this node is standalone; use CONFIG SET redeliver"
-                : "ERR this node is standalone; set cluster options after another node has joined");
+        return settings_set_alone(cluster, &change, error);
     }
     change.force = force_if(cluster, is_forced);
     if (asks_for_room(cluster, &change) &&
@@ -536,6 +581,13 @@ void host_patterns_follow(struct node *node)
     bool is_taken = !setting->is_set || config_value_set(node->config, CONFIG_ID_redeliver,
                                                          slice_from(setting->patterns), &error);
     ASSERT(is_taken); /* both have the same bounds */
+}
+
+void host_databases_follow(struct node *node)
+{
+    node->shard.keyspace.databases = database_count(&node->cluster);
+    server_limit_databases(node->server, node->shard.keyspace.databases);
+    acl_follow_databases(&node->host);
 }
 
 static bool host_is_member(struct cluster *cluster)

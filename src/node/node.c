@@ -16,6 +16,7 @@
 #include "control/health/gossip.h"
 #include "control/loop/lifecycle.h"
 #include "control/loop/member_role.h"
+#include "control/membership/database_count.h"
 #include "control/membership/joiner.h"
 #include "control/moves/rebalance.h"
 #include "control/moves/removal.h"
@@ -117,6 +118,9 @@ static void follow_members(struct node *node)
         aof_set_off_loop(node->shard.aof, node->cluster.members.count > 1);
         host_notify_follow(node);
         host_patterns_follow(node);
+    }
+    if (UNLIKELY(database_count(&node->cluster) != node->shard.keyspace.databases)) {
+        host_databases_follow(node);
     }
 }
 

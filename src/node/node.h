@@ -150,6 +150,8 @@ void node_tell_files(struct node *node);
 void host_notify_follow(struct node *node);
 /* Likewise for `independent`, and for `redeliver`, which replaces the option once it is set. */
 void host_patterns_follow(struct node *node);
+/* Likewise for the count of databases (control/membership/database_count.h). */
+void host_databases_follow(struct node *node);
 /* Logs that a gap in the events has disconnected subscribers. */
 void host_notify_report(struct node *node);
 void node_tell_keyspace(const struct config *config, struct keyspace *keyspace);

@@ -93,6 +93,7 @@ int node_load_begin(struct node *node, char *error, size_t error_size)
      * loading. */
     cluster_self(&node->cluster, &self);
     members_found(&node->cluster.members, &self);
+    node->cluster.members.settings.values[SETTING_DATABASES] = node->cluster.meta.databases;
     snapshots_init(&node->snapshots, &node->shard, node->log, /* dir= */ NULL, /* identity= */ 0);
     node_open_pipeline(node);
     node->front.is_loading = true;

@@ -18,6 +18,7 @@
 #include "changes/changes.h"
 #include "config/config_tls.h"
 #include "control/loop/lifecycle.h"
+#include "control/membership/database_count.h"
 #include "control/membership/identity.h"
 #include "control/membership/join_wire.h"
 #include "control/recovery/power_loss.h"
@@ -399,6 +400,7 @@ void node_open_pipeline(struct node *node)
     host_users_follow(node);
     host_notify_follow(node);
     host_patterns_follow(node);
+    host_databases_follow(node);
     dispatch->forward = node->cluster.forward;
     dispatch->txns = node->cluster.txns;
     dispatch->txn_stats = txns_stats(node->cluster.txns);
@@ -539,6 +541,7 @@ static int node_serve(struct node *node, char *error, size_t error_size)
     node_tell_keyspace(config, &node->shard.keyspace);
     adopt_families(node);
     node->shard.keyspace.cluster_version = node->cluster.meta.cluster_version;
+    database_count_take_option(&node->cluster);
     node->has_shard = true;
     node_tier_init(node);
     node->cluster.vitals = vitals_new();

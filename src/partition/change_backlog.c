@@ -373,9 +373,9 @@ void backlog_end(struct backlog *backlog, const struct entry *entry)
         .stamp = entry->stamp,
         .time_ms = entry->time_ms,
         .count = propagated.count,
-        .flags = propagated.flushed == PROPAGATE_ALL_DATABASES
-                     ? RECORD_FLUSHES_ALL
-                     : (uint32_t)propagated.flushed & RECORD_FLUSHED,
+        .flags = UNLIKELY(propagated.flushed != NULL)
+                     ? change_write_flushes(&track->tail, propagated.flushed)
+                     : 0,
     };
     if (entry->kind == ENTRY_EFFECT) {
         open_follow(track, backlog->shard->keyspace.partitions[entry->group],

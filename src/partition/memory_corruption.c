@@ -71,9 +71,9 @@ static void spoil_destination(const struct command_ctx *ctx, const struct call *
     bool is_copy = call->command != NULL && call->command->id == COMMAND_ID_copy;
     for (uint32_t i = is_move ? 2 : 3; (is_move || is_copy) && i < call->argc; i++) {
         int64_t database = 0;
-        if (text_to_i64(call->argv[i], &database) && database >= 0 && database < DATABASES) {
+        if (text_to_i64(call->argv[i], &database) && database >= 0 && database < DATABASES_MAX) {
             struct slice bare = database_bare(call->argv[is_move ? 1 : 2]);
-            char *room = mem_alloc(bare.size + DATABASE_MARK_BYTES);
+            char *room = mem_alloc(bare.size + DATABASE_PREFIX_BYTES_MAX);
             (void)spoil_key(ctx, database_key(room, (uint32_t)database, bare), is_any);
             mem_free(room);
         }

@@ -6,8 +6,8 @@
  * new ones.  Copy (little-endian):
  *
  *     0 u64 magic   8 u32 format   12 u32 size   16 u64 generation   24 u64 identity
- *    32 u64 hash seed   40 u32 partitions   44 u32 flags (1: clean, 2: clustered,
- *     4: lax, 8: outside, 16: refounded)   48 u64 boots
+ *    32 u64 hash seed   40 u32 partitions   44 u16 flags (1: clean, 2: clustered,
+ *     4: lax, 8: outside, 16: refounded)   46 u16 databases   48 u64 boots
  *    56 u64 newest AOF segment   64 16 bytes cluster id   80 64 bytes node id, NUL-padded
  *   144 u64 clustered sequence   152 40 bytes machine boot, NUL-padded   192 u64 incarnation
  *   200 u64 refounded sequence   208 u64 birth of this very file (IO_FILE_BIRTH; 0: unknown)
@@ -314,7 +314,8 @@ static bool cluster_decode(struct data_dir_meta *meta, const char *from, uint64_
     uint32_t members_size = load_u32(from + 244);
     uint32_t users_size = load_u32(from + 220);
     uint32_t families_size = meta->format >= FORMAT_WITH_FAMILIES ? load_u16(from + 218) : 0;
-    if (members_size > DATA_DIR_MEMBERS_BYTES_MAX || users_size > USERS_STORED_BYTES_MAX ||
+    if (load_u16(from + 46) > DATABASES_MAX || members_size > DATA_DIR_MEMBERS_BYTES_MAX ||
+        users_size > USERS_STORED_BYTES_MAX ||
         size != HEAD_BYTES + members_size + families_size + users_size ||
         load_u32(from + 224) != crc32c(0, from + size - users_size, users_size) ||
         load_u32(from + 12) != size || from[152 + DATA_DIR_BOOT_MAX - 1] != '\0' ||
@@ -323,8 +324,9 @@ static bool cluster_decode(struct data_dir_meta *meta, const char *from, uint64_
                        &meta->families) != NULL) {
         return false;
     }
-    meta->is_clustered = (load_u32(from + 44) & COPY_CLUSTERED) != 0;
-    meta->was_lax = (load_u32(from + 44) & COPY_LAX) != 0;
+    meta->is_clustered = (load_u16(from + 44) & COPY_CLUSTERED) != 0;
+    meta->was_lax = (load_u16(from + 44) & COPY_LAX) != 0;
+    meta->databases = load_u16(from + 46);
     meta->clustered_sequence = load_u64(from + 144);
     meta->users_file_digest = load_u64(from + 228);
     meta->users_file_revision = load_u32(from + 236);
@@ -332,9 +334,9 @@ static bool cluster_decode(struct data_dir_meta *meta, const char *from, uint64_
     if (load_u64(from + 192) != 0) {
         meta->incarnation = load_u64(from + 192);
     }
-    meta->is_outside = (load_u32(from + 44) & COPY_OUTSIDE) != 0;
-    meta->is_filling = (load_u32(from + 44) & COPY_FILLING) != 0;
-    meta->has_refounded = (load_u32(from + 44) & COPY_REFOUNDED) != 0;
+    meta->is_outside = (load_u16(from + 44) & COPY_OUTSIDE) != 0;
+    meta->is_filling = (load_u16(from + 44) & COPY_FILLING) != 0;
+    meta->has_refounded = (load_u16(from + 44) & COPY_REFOUNDED) != 0;
     meta->refounded_sequence = load_u64(from + 200);
     memcpy(meta->machine_boot, from + 152, DATA_DIR_BOOT_MAX);
     meta->members_size = members_size;
@@ -367,7 +369,7 @@ static struct copy copy_decode(const char *from, int64_t size)
         .partitions = load_u32(from + 40),
         .cluster_version = version,
         .format = format,
-        .clean = (load_u32(from + 44) & COPY_CLEAN) != 0,
+        .clean = (load_u16(from + 44) & COPY_CLEAN) != 0,
         .boots = load_u64(from + 48),
         .aof_segment = load_u64(from + 56),
         .incarnation = load_u64(from + 24),
@@ -572,7 +574,8 @@ static void copy_encode(const struct copy *copy, struct slice users, uint64_t bi
     store_u64(to + 24, meta->identity);
     store_u64(to + 32, meta->hash_seed);
     store_u32(to + 40, meta->partitions);
-    store_u32(to + 44, flags);
+    store_u16(to + 44, (uint16_t)flags);
+    store_u16(to + 46, meta->databases);
     store_u64(to + 48, meta->boots);
     store_u64(to + 56, meta->aof_segment);
     memcpy(to + 64, meta->cluster_id, sizeof(meta->cluster_id));
@@ -654,9 +657,10 @@ static void writer_begin(const struct data_dir *dir, struct writer *writer,
         .step = STEP_OPEN,
         .target = target,
         /* Should one copy be lost, the other must not name an earlier version than the log has,
-         * nor let in a user who is gone. */
+         * nor let in a user who is gone, nor hide a database. */
         .writes_both = !are_good || other->users_changes != dir->users_changes ||
-                       other->meta.cluster_version != meta->cluster_version,
+                       other->meta.cluster_version != meta->cluster_version ||
+                       other->meta.databases != meta->databases,
         .copy = { .check = COPY_GOOD,
                   .generation = copies[older ^ 1u].generation + 1,
                   .users_changes = dir->users_changes,

@@ -50,6 +50,7 @@ struct data_dir_meta {
     uint64_t incarnation;         /* of its log, as other nodes know it; at first the identity */
     uint64_t users_file_digest;   /* of the ACL file as it was last loaded or saved; 0: unknown */
     uint32_t users_file_revision; /* of the users at that time (node/acl_users_file.h) */
+    uint16_t databases; /* their count; 0: DATABASES_MIN.  A member copies its setting here */
     /* Of a member of a cluster. */
     bool is_outside; /* the list of members does not name its incarnation yet */
     bool stays_copy; /* not stored: what is written reads as a copy again (data_dir_is_copied) */

@@ -46,7 +46,7 @@
  *              its WRITER event if it
  *              has one (push.h), seed
  *   PARTITION  nothing; from 0.5 on a   the number of keys of each database
- *              scan's sized patterns
+ *              scan's sized patterns    (key_counts_wire.h)
  *   NAMES      a pattern, or nothing    a string of triples: key, type, expiry
  *   READOUT    ticket                   1 if the partition's view was opened
  *   USE        key, whose value is not  without locks, 1 if it exists; with its flag, 1 if it

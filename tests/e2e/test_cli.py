@@ -385,7 +385,8 @@ class Shell(CliCase):
             terminal.type("SELECT 0\n", r"\nOK\r\n.*\d> ")
         self.check(["-n", "2", "GET", "k"], "two\n")
         self.check(["GET", "k"], "\n")
-        self.assertEqual(self.run_cli("-n", "16", "GET", "k").returncode, 2)
+        self.assertEqual(self.run_cli("-n", "16", "GET", "k").returncode, 1)
+        self.assertEqual(self.run_cli("-n", "4096", "GET", "k").returncode, 2)
 
     def test_commands_and_history(self):
         with self.terminal() as terminal:

@@ -238,7 +238,8 @@ class Membership(harness.TestCase):
         with cluster.Cluster(3, "--replication-factor", "1") as nodes:
             self.assertEqual(nodes[2].command("CONFIG", "GET", "CLUSTER", "*"),
                              ["replication-factor", "1", "down-replace-after", "600",
-                              "groups", "auto", "redeliver", "", "independent", ""])
+                              "groups", "auto", "redeliver", "", "independent", "",
+                              "databases", "16"])
             await_true("one votes", lambda: all(len(v) == 1 for v in voters(nodes[0])))
             answer = at_any(nodes, "CONFIG", "SET", "CLUSTER", "replication-factor", "8")
             self.assertIn("must be between 1 and 7", answer)
@@ -250,7 +251,8 @@ class Membership(harness.TestCase):
             for node in nodes.nodes:
                 await_true("all know", lambda n=node: n.command("CONFIG", "GET", "CLUSTER", "*")
                            == ["replication-factor", "3", "down-replace-after", "0",
-                               "groups", "auto", "redeliver", "", "independent", ""])
+                               "groups", "auto", "redeliver", "", "independent", "",
+                               "databases", "16"])
             await_true("three vote", lambda: all(len(v) == 3 for v in voters(nodes[0])))
 
     def test_a_heavier_node_takes_more(self):

@@ -26,7 +26,9 @@ static void check_equal(const struct acl_table *table, const struct acl_user *a,
     ASSERT(a->is_on == b->is_on && a->needs_no_password == b->needs_no_password);
     ASSERT(a->passwords.count == b->passwords.count && a->selectors_count == b->selectors_count);
     for (uint32_t i = 0; i < a->selectors_count; i++) {
-        ASSERT(a->selectors[i].databases == b->selectors[i].databases);
+        const struct database_set *one = a->selectors[i].databases;
+        const struct database_set *other = b->selectors[i].databases;
+        ASSERT(one == NULL || other == NULL ? one == other : memcmp(one, other, sizeof(*one)) == 0);
         for (uint32_t id = 0; id < ACL_ROWS; id++) {
             ASSERT(acl_selector_allows(&a->selectors[i], id) ==
                    acl_selector_allows(&b->selectors[i], id));

@@ -14,9 +14,10 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static const struct parse_limits limits_table[] = {
-    { REQUEST_ARGS_MAX, REQUEST_BYTES_MAX, VALUE_BYTES_MAX, true },
-    { REQUEST_NOAUTH_ARGS_MAX, REQUEST_NOAUTH_BYTES_MAX, REQUEST_NOAUTH_BYTES_MAX, false },
-    { 3, 60, 60, true },
+    { REQUEST_ARGS_MAX, REQUEST_BYTES_MAX, VALUE_BYTES_MAX, true, DATABASES_MIN },
+    { REQUEST_NOAUTH_ARGS_MAX, REQUEST_NOAUTH_BYTES_MAX, REQUEST_NOAUTH_BYTES_MAX, false,
+      DATABASES_MIN },
+    { 3, 60, 60, true, DATABASES_MIN },
 };
 
 /* The reply that shows `value`, made into the request {"args":[value]}. */

@@ -13,9 +13,10 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static const struct parse_limits limits_table[] = {
-    { REQUEST_ARGS_MAX, REQUEST_BYTES_MAX, VALUE_BYTES_MAX, true },
-    { REQUEST_NOAUTH_ARGS_MAX, REQUEST_NOAUTH_BYTES_MAX, REQUEST_NOAUTH_BYTES_MAX, false },
-    { 3, 250, PARSE_ARG_BYTES_LEAST, true },
+    { REQUEST_ARGS_MAX, REQUEST_BYTES_MAX, VALUE_BYTES_MAX, true, DATABASES_MIN },
+    { REQUEST_NOAUTH_ARGS_MAX, REQUEST_NOAUTH_BYTES_MAX, REQUEST_NOAUTH_BYTES_MAX, false,
+      DATABASES_MIN },
+    { 3, 250, PARSE_ARG_BYTES_LEAST, true, DATABASES_MIN },
 };
 
 static void describe(struct buffer *out, const struct parsed_request *request, size_t consumed)

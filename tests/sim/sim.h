@@ -132,6 +132,8 @@ struct sim_plan {
     uint32_t upgrade_ms;  /* the cluster begins at an earlier version, and rises by itself from so
                             far into the faults on; 0: it begins at the newest */
     uint32_t lag_entries; /* kept for a replica that is behind, among the faults; 0: as usual */
+    uint32_t databases;   /* the option of all nodes; 0: the default */
+    uint32_t database;    /* in which all clients work, except those that search */
     bool only_copies;     /* Such a replica gets nothing from the log on disk. */
 };
 
@@ -313,7 +315,8 @@ struct sim_connected {
     struct sim_machine *to;
     enum consistency level;
     bool is_mixed;
-    bool is_level_owed; /* the answer to CONSISTENCY is still to come */
+    bool is_level_owed;   /* the answer to CONSISTENCY is still to come */
+    uint32_t select_owed; /* bytes of the answer to SELECT that are still to come */
     struct buffer in, out;
     uint32_t waiting[SIM_DEPTH_MAX]; /* ring: sent, or to be sent again */
     uint32_t head, tail;
@@ -329,6 +332,8 @@ struct sim_connected {
 
 void sim_clients_new(struct sim *sim);
 void sim_clients_free(struct sim *sim);
+/* Connects, and selects the plan's database.  The answer to that never shows in `in`. */
+void sim_client_dial(struct sim_connected *client, const struct sim_machine *to);
 /* Something arrived. */
 void sim_client_turn(struct sim_connected *client);
 /* Its wake_ns has come. */
@@ -365,7 +370,7 @@ void sim_bank_step(struct sim_bank *bank);
 /* What has no answer yet gets none. */
 void sim_bank_close(struct sim_bank *bank);
 /* Whether the accounts add up in the copy of a consumer. */
-bool sim_bank_is_balanced(struct copy *copy);
+bool sim_bank_is_balanced(struct copy *copy, uint32_t database);
 /* At rest.  Returns how many transfers were carried out. */
 uint32_t sim_bank_check(struct sim_bank *bank, sim_run_fn *run);
 

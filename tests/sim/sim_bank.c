@@ -85,13 +85,13 @@ uint64_t sim_bank_next_ns(const struct sim_bank *bank)
     return bank->next_ns;
 }
 
-bool sim_bank_is_balanced(struct copy *copy)
+bool sim_bank_is_balanced(struct copy *copy, uint32_t database)
 {
     int64_t sum = 0;
     for (uint32_t i = 0; i < ACCOUNTS; i++) {
         char key[24];
         (void)snprintf(key, sizeof(key), "{a%u}money", i);
-        sum += copy_number(copy, key);
+        sum += copy_number(copy, database, key);
     }
     return sum == 0;
 }
@@ -137,8 +137,7 @@ static void dial(struct sim_bank *bank, struct teller *teller)
         to = prng_below(&bank->prng, sim->count);
     } while ((sim->core >> to & 1) == 0);
     teller->connection = (struct sim_connected){ .sim = sim, .is_asking = true };
-    teller->connection.socket =
-        sim_client_connect(sim->world, sim->machines[to].machine, SIM_PORT, &teller->connection);
+    sim_client_dial(&teller->connection, &sim->machines[to]);
 }
 
 static void append_accounts(struct buffer *out)

@@ -93,12 +93,37 @@ static void give_up(struct sim_connected *client)
     client->wake_ns = sim_now(sim) + sim_draw_ns(sim, 100 * SIM_MS);
 }
 
+static const char selected[] = "+OK\r\n";
+
+void sim_client_dial(struct sim_connected *client, const struct sim_machine *to)
+{
+    struct sim *sim = client->sim;
+    client->socket = sim_client_connect(sim->world, to->machine, SIM_PORT, client);
+    client->select_owed = 0;
+    if (sim->plan.database != 0 && !client->is_json) {
+        buffer_printf(&client->out, "SELECT %u\r\n", sim->plan.database);
+        client->select_owed = sizeof(selected) - 1;
+    }
+}
+
+static void take_select(struct sim_connected *client)
+{
+    for (; client->select_owed > 0 && client->in.size > 0; client->select_owed--) {
+        if (client->in.data[0] != selected[sizeof(selected) - 1 - client->select_owed]) {
+            sim_fail(client->sim, "I14 replies", "SELECT: '%.*s'", (int)client->in.size,
+                     client->in.data);
+        }
+        buffer_consume(&client->in, 1);
+    }
+}
+
 void sim_client_turn(struct sim_connected *client)
 {
     if (client->socket == NULL) {
         return;
     }
     (void)sim_client_recv(client->socket, &client->in);
+    take_select(client);
     if (client->is_asking) {
         push(client);
         return;
@@ -193,7 +218,7 @@ static void connect_somewhere(struct sim_connected *client)
     do {
         client->to = &sim->machines[prng_below(&sim->prng, sim->count)];
     } while ((sim->core >> client->to->number & 1) == 0);
-    client->socket = sim_client_connect(sim->world, client->to->machine, SIM_PORT, client);
+    sim_client_dial(client, client->to);
     client->connected_ns = sim_now(sim);
     client->level = sim->phase == PHASE_SAFETY ? level_draw(sim) : CONSISTENCY_DEFAULT;
     client->is_mixed = sim->phase == PHASE_SAFETY && sim->plan.mixed_percent > 0 &&

@@ -110,8 +110,7 @@ static void dial(struct sim *sim, struct sim_items *items)
     struct sim_machine *to = &sim->machines[prng_below(&items->prng, sim->count)];
     items->connection.sim = sim;
     items->connection.is_asking = true;
-    items->connection.socket =
-        sim_client_connect(sim->world, to->machine, SIM_PORT, &items->connection);
+    sim_client_dial(&items->connection, to);
 }
 
 void sim_items_step(struct sim *sim)

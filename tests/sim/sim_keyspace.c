@@ -64,8 +64,8 @@ static void ask(struct asking *asking, struct slice request)
     asking->taken = 0;
     connection->in.size = 0;
     connection->out.size = 0;
+    sim_client_dial(connection, to);
     buffer_append_slice(&connection->out, request);
-    connection->socket = sim_client_connect(sim->world, to->machine, SIM_PORT, connection);
 }
 
 static void ask_end(struct asking *asking)

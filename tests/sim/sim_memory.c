@@ -11,6 +11,7 @@
  * hands over to that follower meanwhile, nothing can be said of that key from its loss on.
  */
 #include "base/assert.h"
+#include "base/database_prefix.h"
 #include "invariants/checks.h"
 #include "sim.h"
 #include "storage/kv/kv_internal.h"
@@ -72,7 +73,8 @@ static struct kv *victim_of(struct sim_machine *machine, uint32_t group)
 static void harm(const struct sim_machine *machine, struct kv *kv, uint32_t number)
 {
     struct sim *sim = machine->sim;
-    const struct kv_entry *entry = kv_successor(kv, prng_next(&sim->prng), 0, /* now_ms= */ 0);
+    const struct kv_entry *entry =
+        kv_successor(kv, prng_next(&sim->prng), sim->plan.database, /* now_ms= */ 0);
     char name[32];
     struct slice ghost = slice_make(name, (size_t)snprintf(name, sizeof(name), "ghost:%u", number));
     if (entry == NULL || prng_chance(&sim->prng, 1, 4)) {
@@ -84,7 +86,7 @@ static void harm(const struct sim_machine *machine, struct kv *kv, uint32_t numb
     /* A leader does not let expire what it has lost: under a successor whose clock is behind, that
      * key would outlive its twin. */
     if (prng_chance(&sim->prng, 1, 3) && kv_entry_expire_ms(entry) == KV_NO_EXPIRY) {
-        note_lost(machine, kv_entry_key(entry));
+        note_lost(machine, database_bare(kv_entry_key(entry)));
         (void)kv_delete(kv, kv_entry_key(entry), hash);
         return;
     }
@@ -107,7 +109,8 @@ static void harm_contents(struct sim *sim, struct kv *kv)
 /* A bit of a bucket flips, or all of it is zeroed. */
 static void harm_table(struct sim *sim, struct kv *kv)
 {
-    const struct kv_entry *entry = kv_successor(kv, prng_next(&sim->prng), 0, /* now_ms= */ 0);
+    const struct kv_entry *entry =
+        kv_successor(kv, prng_next(&sim->prng), sim->plan.database, /* now_ms= */ 0);
     if (entry == NULL) {
         return;
     }

@@ -278,6 +278,7 @@ void sim_plan_print(const struct sim_plan *plan, struct buffer *out)
                   plan->replication, plan->members_max, plan->down_replace_s, (int)plan->bad_disk);
     buffer_printf(out, "groups %u split at %u ordered %d ", plan->groups, plan->split_bytes,
                   plan->orders_pipelines);
+    buffer_printf(out, "database %u of %u ", plan->database, plan->databases);
     buffer_printf(out, "sync %s %s clients %u json %u keys %u depth %u think %u us ",
                   syncs[plan->sync], strong_reads_word(plan->lease_reads, plan->reads_locally),
                   plan->clients, plan->json_clients, plan->keys, plan->depth, plan->think_mean_us);

@@ -147,6 +147,9 @@ void sim_wire_json(const struct sim *sim, const struct sim_op *op, struct buffer
         json_words(&words, out);
         buffer_append_text(out, "]");
     }
+    if (sim->plan.database != 0) {
+        buffer_printf(out, ",\"db\":%u", sim->plan.database);
+    }
     if (op->seq != 0) {
         buffer_printf(out, ",\"client\":\"session-%u\",\"seq\":%" PRIu64, op->client, op->seq);
     }

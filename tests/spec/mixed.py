@@ -172,6 +172,7 @@ class Upgrade(harness.TestCase):
                 self.assertEqual(node.command("SAVE", timeout_s=60), "OK")
                 self.assertEqual(node.stop(), 0)
             node.program = program
+            node.options = ["--databases", "257"] if program == harness.MINIDB else []
             node.start()
             cluster.await_true("it has caught up", lambda: node.command("GET", "k", "ALL") is None)
         return step
@@ -192,6 +193,26 @@ class Upgrade(harness.TestCase):
             [builds.THIS, *releases], builds.version_of(releases[-1])))
         self.assertRegex(one.command("CLUSTER", "UPGRADE"),
                          f"ERR .* upgrade n2, n3 to minidb {builds.THIS}")
+        self.lacks_high_databases()
+
+    def lacks_high_databases(self):
+        """The leader's option asks for them, too."""
+        self.nodes.hand_to(self.nodes[0])
+        cluster.await_true("n1 refuses, as the meta group's leader", lambda: re.match(
+            "ERR databases needs cluster version 0.8: .*CLUSTER UPGRADE",
+            self.nodes[0].command("CONFIG", "SET", "CLUSTER", "databases", 300)) is not None)
+        for node in self.nodes:
+            self.assertEqual(node.command("CONFIG", "GET", "databases"), ["databases", "16"])
+            for words in (("SELECT", 16), ("MOVE", "k", 255), ("COPY", "k", "k", "DB", 256),
+                          ("SWAPDB", 0, 16)):
+                self.assertEqual(node.command(*words), "ERR DB index is out of range")
+
+    def has_high_databases(self):
+        for node in self.nodes:
+            cluster.await_true("the option has raised the count",
+                               lambda: node.command("SELECT", 256) == "OK")
+        self.assertEqual(self.nodes[1].command("SET", "high", 1), "OK")
+        self.assertEqual(self.nodes[2].command("MOVE", "high", 256), 1)
 
     def is_upgraded(self):
         newest = ([builds.THIS] * 3, builds.version_of(builds.THIS))
@@ -200,6 +221,7 @@ class Upgrade(harness.TestCase):
         connection = self.connect(self.nodes[2])
         for row in self.refused:
             self.assertFalse(is_too_new(connection.call(row.argv)), row.text)
+        self.has_high_databases()
         self.is_sound()
 
     def upgrade(self):

@@ -28,17 +28,17 @@ struct listing {
     uint32_t spans, faults;
     /* For each database, the logical timestamp of the latest commit of a flush that deletes its
      * keys in several steps. */
-    uint64_t step_stamps[DATABASES];
+    uint64_t step_stamps[DATABASES_MAX];
 };
 
-/* Adds a line about a flush to the listing.  A `database` equal to DATABASES means FLUSHALL. */
+/* Adds a line about a flush to the listing.  A `database` equal to DATABASES_MAX means FLUSHALL. */
 static void flush_note(struct listing *listing, const struct increment_record *commit,
                        uint64_t database)
 {
     char before[POSITION_TEXT_BYTES];
     (void)position_write((struct position){ listing->history, commit->stamp - 1 }, before);
     buffer_printf(&listing->notes, "  %s  ", cli_time_show(commit->time_ms).text);
-    if (database == DATABASES) {
+    if (database == DATABASES_MAX) {
         buffer_append_text(&listing->notes, "FLUSHALL");
     } else {
         buffer_printf(&listing->notes, "FLUSHDB %" PRIu64, database);
@@ -56,11 +56,11 @@ static bool flushes_note(void *context, const struct increment_record *commit)
     uint64_t selected = 0;
     for (struct slice rest = commit->commands; increment_command_next(&rest, command);) {
         if (slice_equal_nocase(command->argv[0], "flushall")) {
-            flush_note(listing, commit, DATABASES);
+            flush_note(listing, commit, DATABASES_MAX);
         } else if (slice_equal_nocase(command->argv[0], "flushdb")) {
             flush_note(listing, commit, database);
         } else if (command->argc == 2 && slice_equal_nocase(command->argv[0], "select") &&
-                   text_to_u64(command->argv[1], &selected) && selected < DATABASES) {
+                   text_to_u64(command->argv[1], &selected) && selected < DATABASES_MAX) {
             if (selected == database) {
                 if (commit->stamp - listing->step_stamps[database] > STAMPS_BETWEEN_FLUSHES) {
                     flush_note(listing, commit, database);

@@ -125,8 +125,8 @@ const char *archive_options_check(const struct cli_move_options *options, bool i
     if (options->lists && (!is_backup || follows)) {
         return "--list goes only with backup DIR";
     }
-    if ((follows || options->lists) &&
-        (options->is_local || options->server != NULL || options->databases != UINT32_MAX)) {
+    if ((follows || options->lists) && (options->is_local || options->server != NULL ||
+                                        !database_set_is_full(&options->databases))) {
         return "backup --follow and --list do not go with --local, --for or --databases";
     }
     if (!follows && (options->retain_ms != 0 || options->metrics_port != 0)) {

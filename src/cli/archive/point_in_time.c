@@ -47,8 +47,8 @@ struct point_in_time {
 
     /* The names of the keys that the replayed commits touch, regardless of their database. */
     struct key_set changed;
-    /* A bit mask of the databases that the replayed commits flush. */
-    uint32_t flushed;
+    /* The databases that the replayed commits flush. */
+    struct database_set flushed;
     uint64_t held_bytes;
 
     uint32_t passes, pass;
@@ -310,9 +310,9 @@ static void keyless_survey(struct point_in_time *point_in_time, uint32_t argc,
     if (slice_equal_nocase(argv[0], "select") && argc == 2) {
         (void)text_to_u64(argv[1], &point_in_time->database);
     } else if (slice_equal_nocase(argv[0], "flushall")) {
-        point_in_time->flushed = UINT32_MAX;
-    } else if (slice_equal_nocase(argv[0], "flushdb") && point_in_time->database < DATABASES) {
-        point_in_time->flushed |= UINT32_C(1) << point_in_time->database;
+        database_set_fill(&point_in_time->flushed);
+    } else if (slice_equal_nocase(argv[0], "flushdb")) {
+        database_set_add(&point_in_time->flushed, point_in_time->database);
     }
 }
 
@@ -364,7 +364,8 @@ static bool plan(struct point_in_time *point_in_time)
     for (uint32_t i = 0; is_good && i < point_in_time->files.count; i++) {
         struct rdb_file file;
         uint64_t keys = 0;
-        is_good = files_check(&point_in_time->files, i, 0, &file, &keys, point_in_time->error) &&
+        is_good = files_check(&point_in_time->files, i, /* databases= */ NULL, &file, &keys,
+                              point_in_time->error) &&
                   file_walk(point_in_time, i, record_survey);
         import_note_file(&point_in_time->notes, &file);
         rdb_file_free(&file);
@@ -438,7 +439,7 @@ static bool pass_replay(struct point_in_time *point_in_time, uint32_t pass)
 static bool record_pass_on(void *context, const struct rdb_record *record, uint64_t position)
 {
     struct point_in_time *point_in_time = context;
-    return cli_move_wants(point_in_time->flushed, record->database) ||
+    return cli_move_wants(&point_in_time->flushed, record->database) ||
            is_changed(point_in_time, record->key) ||
            point_in_time->on_record(point_in_time->context, record, position);
 }

@@ -34,7 +34,7 @@ struct loss {
 struct export
 {
     const struct rdb_dialect *dialect;
-    uint32_t databases;
+    const struct database_set *databases;
     /* The temporary path of the output file, which is renamed when it is complete. */
     char path[CLI_PATH_BYTES];
     FILE *file;
@@ -157,7 +157,7 @@ static bool files_put(struct export *export, struct files *files)
     for (uint32_t i = 0; is_good && i < files->count; i++) {
         struct rdb_file rdb;
         uint64_t keys = 0;
-        is_good = files_check(files, i, 0, &rdb, &keys, &export->error);
+        is_good = files_check(files, i, /* databases= */ NULL, &rdb, &keys, &export->error);
         if (is_good &&
             (mapped_has_trailing_data(&rdb) || rdb.modules + rdb.keys_with_metadata > 0)) {
             is_good = cli_fail(&export->error,
@@ -253,7 +253,7 @@ int cli_export_run(struct cli *cli, const struct cli_move_options *options, cons
     struct files files = { 0 };
     struct export export = {
         .dialect = rdb_dialect_of(slice_from(options->server)),
-        .databases = options->databases,
+        .databases = &options->databases,
     };
     (void)signal(SIGXFSZ, SIG_IGN);
     (void)snprintf(parts, sizeof(parts), "%s.parts", path);

@@ -97,8 +97,8 @@ static bool damaged(const struct mapped *file, const char *why, uint64_t offset,
                     offset);
 }
 
-bool mapped_check(const struct mapped *file, uint32_t databases, struct rdb_file *out,
-                  uint64_t *keys, struct buffer *error)
+bool mapped_check(const struct mapped *file, const struct database_set *databases,
+                  struct rdb_file *out, uint64_t *keys, struct buffer *error)
 {
     struct rdb_record record;
     enum rdb_file_result result = RDB_FILE_DAMAGED;
@@ -107,7 +107,7 @@ bool mapped_check(const struct mapped *file, uint32_t databases, struct rdb_file
                        file->bytes.size == 0 ? "it is empty" : out->wrong);
     } else {
         while ((result = rdb_file_next(out, &record)) == RDB_FILE_RECORD) {
-            *keys += cli_move_wants(databases, record.database);
+            *keys += databases != NULL && cli_move_wants(databases, record.database);
         }
     }
     if (result == RDB_FILE_DAMAGED) {
@@ -209,8 +209,8 @@ bool files_open(struct files *files, uint32_t at, struct buffer *error)
                                    : mapped_open(&files->file, NULL, files->path, error);
 }
 
-bool files_check(struct files *files, uint32_t at, uint32_t databases, struct rdb_file *out,
-                 uint64_t *keys, struct buffer *error)
+bool files_check(struct files *files, uint32_t at, const struct database_set *databases,
+                 struct rdb_file *out, uint64_t *keys, struct buffer *error)
 {
     *out = (struct rdb_file){ 0 };
     if (!files_open(files, at, error)) {

@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include "base/database_set.h"
 #include "cli/backup/cli_backup_manifest.h"
 #include "rdb/rdb_file.h"
 
@@ -28,10 +29,10 @@ MUST_USE bool mapped_take(struct mapped *file, int fd, struct buffer *error);
 void mapped_close(struct mapped *file);
 
 /* Validates the RDB data at the start of the file, including its checksum, and adds the number of
- * keys in `databases` to *keys.  *out is left at the end of the RDB data, and the caller must free
- * it even after a failure. */
-MUST_USE bool mapped_check(const struct mapped *file, uint32_t databases, struct rdb_file *out,
-                           uint64_t *keys, struct buffer *error);
+ * keys in `databases`, which may be NULL, to *keys.  *out is left at the end of the RDB data, and
+ * the caller must free it even after a failure. */
+MUST_USE bool mapped_check(const struct mapped *file, const struct database_set *databases,
+                           struct rdb_file *out, uint64_t *keys, struct buffer *error);
 /* Returns true if commands, or any other data, follow the RDB data that mapped_check has read. */
 bool mapped_has_trailing_data(const struct rdb_file *checked);
 
@@ -59,5 +60,5 @@ void files_free(struct files *files);
 MUST_USE bool files_open(struct files *files, uint32_t at, struct buffer *error);
 /* Maps file number `at`, verifies it against the manifest's checksums, and then validates it with
  * mapped_check. */
-MUST_USE bool files_check(struct files *files, uint32_t at, uint32_t databases,
+MUST_USE bool files_check(struct files *files, uint32_t at, const struct database_set *databases,
                           struct rdb_file *out, uint64_t *keys, struct buffer *error);

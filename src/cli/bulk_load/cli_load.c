@@ -10,6 +10,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/text.h"
+#include "cli/bulk_load/cli_target_databases.h"
 #include "db/request_memory_limit.h"
 #include "rdb/rdb_dump_payload.h"
 #include "rdb/rdb_skip_value.h"
@@ -174,10 +175,10 @@ const char *load_unfit(const struct rdb_record *record)
 {
     struct rdb_form form;
     enum rdb_result result = load_form(record, &form);
-    return record->unfit != NULL              ? record->unfit
-           : record->database >= DATABASES    ? "minidb has only databases 0 to 15"
-           : record->key.size > KEY_BYTES_MAX ? "a key of more than 64 KiB"
-           : result == RDB_UNSUPPORTED        ? rdb_form_lack(record->form)
+    return record->unfit != NULL               ? record->unfit
+           : record->database >= DATABASES_MAX ? "minidb has only databases 0 to 4095"
+           : record->key.size > KEY_BYTES_MAX  ? "a key of more than 64 KiB"
+           : result == RDB_UNSUPPORTED         ? rdb_form_lack(record->form)
            : result != RDB_OK ? "its type is unknown here; copy it with the commands of that type"
                               : NULL;
 }
@@ -422,9 +423,11 @@ static void answers_take(struct cli_load *load, struct load_lane *lane)
 static bool lane_reopen(struct cli_load *load, struct load_lane *lane)
 {
     bool is_idle = lane->ended == lane->begun;
-    lane->conn.database =
-        is_idle ? lane->database : lane->ring[lane->ended % LANE_REQUESTS].database;
-    if (cli_node_pool_open(load->nodes, &lane->conn) < 0) {
+    uint32_t database = is_idle ? lane->database : lane->ring[lane->ended % LANE_REQUESTS].database;
+    /* The handshake passes over a node that does not have the highest database yet. */
+    lane->conn.database = load->highest > database ? load->highest : database;
+    if (cli_node_pool_open(load->nodes, &lane->conn) < 0 ||
+        !load_conn_select(&lane->conn, database)) {
         return cli_fail(load->error, "%s", lane->conn.error);
     }
     lane->sent_at = lane->ended_at;
@@ -535,6 +538,52 @@ bool cli_load_finish(struct cli_load *load)
     return load->error->size == 0;
 }
 
+uint32_t cli_load_databases(struct cli_load *load)
+{
+    load->databases = target_databases_count(config_sync_server_of(load));
+    return load->databases;
+}
+
+/* Makes sure that the target has the database, and that each lane's node knows so.  The requests
+ * behind a failed SELECT would otherwise run in the wrong database. */
+static bool database_reach(struct cli_load *load, uint32_t database)
+{
+    if (LIKELY(database < DATABASES_MIN || database <= load->highest)) {
+        return true;
+    }
+    if (!cli_load_finish(load)) {
+        return false;
+    }
+    if (database >= load->databases) {
+        load->databases =
+            target_databases_reach(config_sync_server_of(load), database, load->error);
+    }
+    if (load->databases == 0) {
+        return false;
+    }
+    load->highest = database;
+    for (struct load_lane *lane = load->lanes; lane < load->lanes + LOAD_LANES; lane++) {
+        /* The connection does not follow the SELECTs of the pipeline. */
+        lane->conn.database = lane->database;
+        if (lane->conn.link.fd >= 0 && !load_conn_select(&lane->conn, database)) {
+            cli_conn_close(&lane->conn);
+        }
+        lane->database = database;
+    }
+    return true;
+}
+
+/* Returns a connection that has room for another record, and has selected its database.  Returns
+ * NULL with the reason in load->error. */
+static struct load_lane *lane_for(struct cli_load *load, uint32_t database)
+{
+    struct load_lane *lane = database_reach(load, database) ? lane_next(load) : NULL;
+    if (lane != NULL) {
+        lane_select(lane, database);
+    }
+    return lane;
+}
+
 /* ── records ─────────────────────────────────────────────────────────────────────────────────── */
 
 bool load_take_payload(struct slice payload, struct rdb_record *record, struct buffer *room)
@@ -623,7 +672,7 @@ bool cli_load_write(struct cli_load *load, const struct rdb_record *record, uint
         /* If the cluster mirrors the source, the key is deleted, because the module's value may
          * have replaced a value that was already copied. */
         rdb_tally_add(&load->module_keys, record->key);
-        return !load->is_mirror || record->database >= DATABASES ||
+        return !load->is_mirror || record->database >= DATABASES_MAX ||
                record->key.size > KEY_BYTES_MAX || cli_load_delete(load, record);
     }
     if (load_unfit(record) != NULL) {
@@ -639,14 +688,13 @@ bool cli_load_write(struct cli_load *load, const struct rdb_record *record, uint
         rdb_tally_add(&load->lost_expiries, record->key);
     }
     if (is_text ? text.size > VALUE_BYTES_MAX : load_is_large(record)) {
-        return load_large(load, record);
+        return database_reach(load, record->database) && load_large(load, record);
     }
-    struct load_lane *lane = lane_next(load);
+    struct load_lane *lane = lane_for(load, record->database);
     if (lane == NULL) {
         return false;
     }
     struct sent sent = { .kind = SENT_WRITE, .database = record->database, .position = position };
-    lane_select(lane, record->database);
     if (is_text) {
         write_text(load, lane, record, &sent, text);
     } else {
@@ -659,11 +707,11 @@ bool cli_load_delete(struct cli_load *load, const struct rdb_record *record)
 {
     struct sent sent = { .kind = SENT_WRITE, .database = record->database };
     struct slice args[2] = { slice_from("DEL"), record->key };
-    struct load_lane *lane = record->database < DATABASES ? lane_next(load) : NULL;
+    struct load_lane *lane =
+        record->database < DATABASES_MAX ? lane_for(load, record->database) : NULL;
     if (lane == NULL) {
         return load->error->size == 0;
     }
-    lane_select(lane, record->database);
     lane_add(lane, &sent, args, 2);
     return true;
 }
@@ -711,13 +759,12 @@ bool cli_load_compare(struct cli_load *load, const struct rdb_record *record)
     if (digest.bytes > LOAD_DUMP_BYTES_MAX) {
         return load_compare_large(load, record);
     }
-    struct load_lane *lane = lane_next(load);
+    struct load_lane *lane = lane_for(load, record->database);
     if (lane == NULL) {
         return false;
     }
     struct slice args[2] = { slice_from(record->form == RDB_FORM_STRING ? "GET" : "DUMP"),
                              record->key };
-    lane_select(lane, record->database);
     lane_add(lane, &sent, args, 2);
     if (record->expire_ms != 0 || load->is_live) {
         sent.kind = SENT_CHECK_EXPIRY;
@@ -732,9 +779,8 @@ bool cli_load_compare_absent(struct cli_load *load, uint32_t database, struct sl
 {
     const struct sent sent = { .kind = SENT_CHECK_ABSENT, .database = database };
     const struct slice args[2] = { slice_from("PTTL"), key };
-    struct load_lane *lane = key.size <= KEY_BYTES_MAX ? lane_next(load) : NULL;
+    struct load_lane *lane = key.size <= KEY_BYTES_MAX ? lane_for(load, database) : NULL;
     if (lane != NULL) {
-        lane_select(lane, database);
         lane_add(lane, &sent, args, 2);
     }
     return load->error->size == 0;

@@ -59,6 +59,11 @@ struct cli_load {
     struct load_lane *lanes;
     /* The index in `lanes` of the connection to which requests are currently added. */
     uint32_t at;
+    /* The highest database that the lanes' nodes are known to have, or 0 if only low ones were
+     * used. */
+    uint32_t highest;
+    /* The number of databases that the target had when it was last asked, or 0 before that. */
+    uint32_t databases;
     /* A separate connection for values that do not fit into one request, and for load_ask. */
     struct cli_conn large;
     /* A scratch buffer for decompressed strings. */
@@ -114,6 +119,8 @@ MUST_USE bool cli_load_delete(struct cli_load *load, const struct rdb_record *re
 MUST_USE bool cli_load_compare(struct cli_load *load, const struct rdb_record *record);
 /* Queues a check that the cluster does not have `key`, which the source lacks. */
 MUST_USE bool cli_load_compare_absent(struct cli_load *load, uint32_t database, struct slice key);
+/* Asks the target for its number of databases.  Returns 0 with the reason in load->error. */
+uint32_t cli_load_databases(struct cli_load *load);
 /* Waits for the replies to all queued requests.  Returns false if load->error is set. */
 MUST_USE bool cli_load_finish(struct cli_load *load);
 /* Returns the source position of the first record whose write is still unacknowledged, or
@@ -156,6 +163,9 @@ bool load_error_ends_all(struct slice error);
  * reply may be a permanent error.  Returns NULL with the reason in load->error. */
 const struct cli_reply *load_ask(struct cli_load *load, uint32_t database, const struct slice *args,
                                  uint32_t count);
+/* Selects the database on an open connection that awaits no reply.  Returns false with the reason
+ * in conn->error. */
+MUST_USE bool load_conn_select(struct cli_conn *conn, uint32_t database);
 MUST_USE enum rdb_result load_form(const struct rdb_record *record, struct rdb_form *out);
 /* Returns true if the record's value is too large to be written with a single RESTORE. */
 bool load_is_large(const struct rdb_record *record);

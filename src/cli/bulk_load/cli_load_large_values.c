@@ -146,9 +146,22 @@ static void name_make(struct large *large)
     }
 }
 
+bool load_conn_select(struct cli_conn *conn, uint32_t database)
+{
+    char number[TEXT_I64_BYTES_MAX];
+    const struct slice args[] = { slice_from("SELECT"),
+                                  slice_make(number, text_from_u64(database, number)) };
+    if (conn->database != database && cli_conn_command(conn, args, ARRAY_COUNT(args)) == 0 &&
+        conn->database != database) {
+        struct slice why = cli_text(&conn->link.parser.reply, 0);
+        (void)snprintf(conn->error, sizeof(conn->error), "%.*s", (int)why.size, why.data);
+    }
+    return conn->database == database;
+}
+
 static bool conn_ready(struct cli_load *load, uint32_t database)
 {
-    if (load->large.link.fd >= 0 && load->large.database == database) {
+    if (load->large.link.fd >= 0 && load_conn_select(&load->large, database)) {
         return true;
     }
     load->large.database = database;

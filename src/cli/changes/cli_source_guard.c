@@ -22,17 +22,25 @@ bool cli_source_guard_admits(struct position held, struct position offered, uint
                     now, before, now, purpose);
 }
 
-/* Returns true if the database has no keys, and false if it has keys or the server does not say. */
-static bool database_is_empty(struct cli_conn *conn, uint32_t database)
+/* Returns true if no database has keys, and false if one has or the server does not say. */
+static bool databases_are_empty(struct cli_conn *conn)
 {
     const struct cli_reply *reply = &conn->link.parser.reply;
-    buffer_printf(&conn->output, "SELECT %u\r\n", database);
-    if (cli_conn_answer_within(conn, CLI_CONNECT_MS) < 0 || reply->nodes[0].kind == CLI_ERROR) {
-        return false;
+    for (uint32_t database = 0; database < DATABASES_MAX; database++) {
+        buffer_printf(&conn->output, "SELECT %u\r\n", database);
+        if (cli_conn_answer_within(conn, CLI_CONNECT_MS) < 0) {
+            return false;
+        }
+        if (reply->nodes[0].kind == CLI_ERROR) {
+            return database >= DATABASES_MIN && slice_begins(cli_text(reply, 0), "ERR DB index");
+        }
+        buffer_append_text(&conn->output, "DBSIZE\r\n");
+        if (cli_conn_answer_within(conn, CLI_CONNECT_MS) < 0 ||
+            reply->nodes[0].kind != CLI_INTEGER || reply->nodes[0].integer != 0) {
+            return false;
+        }
     }
-    buffer_append_text(&conn->output, "DBSIZE\r\n");
-    return cli_conn_answer_within(conn, CLI_CONNECT_MS) >= 0 &&
-           reply->nodes[0].kind == CLI_INTEGER && reply->nodes[0].integer == 0;
+    return true;
 }
 
 void cli_source_guard_warn_if_empty(struct position held, struct position offered,
@@ -43,10 +51,7 @@ void cli_source_guard_warn_if_empty(struct position held, struct position offere
     }
     struct cli_conn conn;
     cli_conn_init_like(&conn, source);
-    bool is_empty = cli_conn_open(&conn) == 0;
-    for (uint32_t i = 0; is_empty && i < DATABASES; i++) {
-        is_empty = database_is_empty(&conn, i);
-    }
+    bool is_empty = cli_conn_open(&conn) == 0 && databases_are_empty(&conn);
     cli_conn_deinit(&conn);
     if (is_empty) {
         (void)fprintf(stderr, "minidb-cli: warning: the new source %08x has no keys\n",

@@ -2,6 +2,8 @@
  * settings.c — copies a source's settings to the target cluster (see config_sync.h).
  */
 #include "base/key_patterns.h"
+#include "base/limits.h"
+#include "base/text.h"
 #include "cli/config_sync/config_sync.h"
 #include "cli/import/cli_command_args.h"
 #include "cli/shell/cli_line.h"
@@ -31,8 +33,12 @@ void config_sync_settings_add(struct buffer *text, const struct cli_reply *reply
     for (uint32_t i = 1; i + 1 < reply->count; i += 2) {
         struct slice value = cli_text(reply, i + 1);
         /* The option `together` gets no line if it is empty, because the restore of release 0.6.0
-         * fails on any line for that setting. */
-        bool is_needless = value.size == 0 && slice_equal_nocase(cli_text(reply, i), "together");
+         * fails on any line for that setting.  Nor do databases that every cluster has. */
+        uint64_t count = 0;
+        bool is_needless =
+            (value.size == 0 && slice_equal_nocase(cli_text(reply, i), "together")) ||
+            (slice_equal_nocase(cli_text(reply, i), "databases") && text_to_u64(value, &count) &&
+             count <= DATABASES_MIN);
         if (is_needless || value_find(buffer_slice(text), cli_text(reply, i), &value)) {
             continue;
         }
@@ -170,6 +176,15 @@ static const char *obstacle_of(const struct config_sync *config_sync, const stru
     return config_sync->with_settings ? NULL : "add --with-settings";
 }
 
+/* Returns true if the setting is `databases`, and the target has at least as many as the source. */
+static bool is_exceeded(const struct setting *setting)
+{
+    uint64_t theirs = 0;
+    uint64_t ours = 0;
+    return is_named(setting, "databases") && text_to_u64(setting->value, &theirs) &&
+           text_to_u64(setting->ours, &ours) && ours >= theirs;
+}
+
 /* Compares the source's settings with the target's, and writes the differences if `writes` is set.
  * An import skips notify-keyspace-events here, because it merges those flags elsewhere
  * (cli/import/cli_users_and_settings.h). */
@@ -184,7 +199,7 @@ static bool pass(struct config_sync *config_sync, struct slice theirs, bool writ
         setting.value = line;
         setting.ours = slice_from("");
         (void)value_find(buffer_slice(&ours), setting.name, &setting.ours);
-        if ((ours.size > 0 && slice_equal(setting.value, setting.ours)) ||
+        if ((ours.size > 0 && slice_equal(setting.value, setting.ours)) || is_exceeded(&setting) ||
             (config_sync->purpose == CONFIG_SYNC_IMPORT &&
              (setting.value.size == 0 || is_named(&setting, "notify-keyspace-events")))) {
             continue;

@@ -169,7 +169,7 @@ static bool file_read(struct aof *aof, const char *dir, const char *name)
     }
     struct rdb_file rdb;
     uint64_t keys = 0;
-    bool is_good = mapped_check(&aof->file, 0, &rdb, &keys, error) &&
+    bool is_good = mapped_check(&aof->file, /* databases= */ NULL, &rdb, &keys, error) &&
                    mapped_walk(&aof->file, put_one, aof->replay, error);
     import_note_file(aof->import, &rdb);
     is_good = is_good && commands_run(aof, rdb_file_trailing_bytes(&rdb));

@@ -6,6 +6,7 @@
 #include "cli/import/cli_import.h"
 
 #include "base/database_prefix.h"
+#include "base/hash.h"
 #include "cli/backup/cli_rdb_mmap_reader.h"
 
 #include <inttypes.h>
@@ -43,12 +44,13 @@ static int64_t ask_number(struct import *import, uint32_t database, const struct
 static bool has_any_key(struct import *import)
 {
     struct slice size = slice_from("DBSIZE");
-    for (uint32_t i = 0; i < DATABASES; i++) {
+    uint32_t databases = cli_load_databases(&import->load);
+    for (uint32_t i = 0; i < databases; i++) {
         if (import_wants(import, i) && ask_number(import, i, &size, 1) != 0) {
             return true;
         }
     }
-    return false;
+    return databases == 0;
 }
 
 /* Returns true if what an interrupted run wrote is still in the cluster.  That run has saved the
@@ -59,7 +61,8 @@ static bool still_there(struct import *import)
     if (args[1].size == 0) {
         return import->resume.written == 0 || has_any_key(import);
     }
-    return ask_number(import, import->resume.database, args, 2) > 0;
+    return import->resume.database < cli_load_databases(&import->load) &&
+           ask_number(import, import->resume.database, args, 2) > 0;
 }
 
 static bool has_no_match(struct import *import, uint32_t database)
@@ -92,7 +95,8 @@ static bool has_no_match(struct import *import, uint32_t database)
 static bool cluster_is_empty(struct import *import)
 {
     struct slice size = slice_from("DBSIZE");
-    for (uint32_t i = 0; i < DATABASES; i++) {
+    uint32_t databases = cli_load_databases(&import->load);
+    for (uint32_t i = 0; i < databases; i++) {
         int64_t keys = import_wants(import, i) ? ask_number(import, i, &size, 1) : 0;
         if (keys > 0 && import->options->match != NULL) {
             keys = has_no_match(import, i) ? 0 : -1;
@@ -107,7 +111,7 @@ static bool cluster_is_empty(struct import *import)
             return false;
         }
     }
-    return true;
+    return databases > 0;
 }
 
 /* Raises the target's key versions above those of the source.  This is skipped if the target is the
@@ -150,6 +154,15 @@ static bool cluster_prepare(struct import *import)
     return import->error.size == 0 && versions_raise(import, is_live);
 }
 
+/* Returns a number that tells a run with other --databases from this one.  For all databases, or
+ * some of the first 32, it is their bit mask, as in the checkpoints of earlier releases. */
+static uint32_t databases_digest(const struct database_set *databases)
+{
+    uint32_t beyond = 32;
+    bool is_mask = database_set_is_full(databases) || !database_set_next(databases, &beyond);
+    return (uint32_t)(is_mask ? databases->words[0] : hash_bytes(databases, sizeof(*databases), 0));
+}
+
 bool import_begin(struct import *import, uint64_t source)
 {
     char to[128];
@@ -159,7 +172,7 @@ bool import_begin(struct import *import, uint64_t source)
     /* realpath returns NULL if the source is a network address instead of a file. */
     const char *real = realpath(import->from, path);
     (void)snprintf(from, sizeof(from), "%s %d %u%s", real != NULL ? real : import->from,
-                   (int)import->options->existing, import->options->databases,
+                   (int)import->options->existing, databases_digest(&import->options->databases),
                    import->options->follows ? " follows" : "");
     struct cli_resume *resume = &import->resume;
     if (cli_resume_open(resume, from, to, source)) {

@@ -62,7 +62,7 @@ void import_init(struct import *import, struct cli *cli, const struct cli_move_o
 MUST_USE bool import_begin(struct import *import, uint64_t source);
 static inline bool import_wants(const struct import *import, uint32_t database)
 {
-    return cli_move_wants(import->options->databases, database);
+    return cli_move_wants(&import->options->databases, database);
 }
 /* Queues one key for writing to the cluster.  `position` is its place in the source, as for
  * cli_load_write. */

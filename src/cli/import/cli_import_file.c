@@ -156,8 +156,8 @@ static bool check_all(struct reading *reading, bool *out_goes_on)
     bool is_good = true;
     for (uint32_t i = 0; is_good && i < reading->files.count; i++) {
         struct rdb_file file;
-        is_good = files_check(&reading->files, i, import->options->databases, &file, &import->total,
-                              &import->error);
+        is_good = files_check(&reading->files, i, &import->options->databases, &file,
+                              &import->total, &import->error);
         *out_goes_on = is_good && mapped_has_trailing_data(&file);
         if (!*out_goes_on) {
             import_note_file(import, &file);

@@ -309,8 +309,8 @@ static bool database_walk(struct redis *redis, uint32_t database, uint64_t curso
 
 /* Scans the selected databases of source redis->at and processes all their keys, starting at
  * `cursor` in database `first`. */
-static bool source_walk(struct redis *redis, uint32_t databases, uint32_t first, uint64_t cursor,
-                        enum pass pass)
+static bool source_walk(struct redis *redis, const struct database_set *databases, uint32_t first,
+                        uint64_t cursor, enum pass pass)
 {
     struct source *source = &redis->sources.all[redis->at];
     uint64_t keys = 0;
@@ -364,33 +364,35 @@ static bool database_sweep(struct redis *redis, uint32_t database, enum pass pas
 
 /* Scans the target cluster for keys that the preceding scan of the source servers did not see, and
  * deletes or reports them. */
-static bool sweep(struct redis *redis, uint32_t databases, enum pass pass)
+static bool sweep(struct redis *redis, const struct database_set *databases, enum pass pass)
 {
     bool is_good = cli_load_finish(&redis->import.load);
-    for (uint32_t i = 0; is_good && i < DATABASES; i++) {
-        is_good = !cli_move_wants(databases, i) || database_sweep(redis, i, pass);
+    uint32_t count = is_good ? cli_load_databases(&redis->import.load) : 0;
+    for (uint32_t i = 0; is_good && database_set_next(databases, &i) && i < count; i++) {
+        is_good = database_sweep(redis, i, pass);
     }
     key_set_free(&redis->seen);
     return is_good && cli_load_finish(&redis->import.load);
 }
 
-static bool all_walk(struct redis *redis, uint32_t databases, enum pass pass)
+static bool all_walk(struct redis *redis, const struct database_set *databases, enum pass pass)
 {
+    struct database_set wanted = database_set_common(databases, &redis->import.options->databases);
     bool is_good = true;
     for (redis->at = 0; is_good && redis->at < redis->sources.count; redis->at++) {
-        is_good = source_walk(redis, databases, 0, 0, pass);
+        is_good = source_walk(redis, &wanted, 0, 0, pass);
     }
-    return is_good && sweep(redis, databases, pass);
+    return is_good && sweep(redis, &wanted, pass);
 }
 
-bool redis_mirror(struct redis *redis, uint32_t databases)
+bool redis_mirror(struct redis *redis, const struct database_set *databases)
 {
-    return all_walk(redis, databases & redis->import.options->databases, PASS_MIRROR);
+    return all_walk(redis, databases, PASS_MIRROR);
 }
 
-bool redis_compare(struct redis *redis, uint32_t databases)
+bool redis_compare(struct redis *redis, const struct database_set *databases)
 {
-    return all_walk(redis, databases & redis->import.options->databases, PASS_COMPARE);
+    return all_walk(redis, databases, PASS_COMPARE);
 }
 
 /* ── the main sequence ───────────────────────────────────────────────────────────────────────── */
@@ -419,7 +421,7 @@ static bool snapshot_copy(struct redis *redis)
     struct buffer ignored = { 0 };
     uint64_t keys = 0;
     bool is_good = mapped_take(&file, fd, &ignored) &&
-                   mapped_check(&file, 0, &rdb, &keys, &ignored) &&
+                   mapped_check(&file, /* databases= */ NULL, &rdb, &keys, &ignored) &&
                    mapped_walk(&file, snapshot_take, redis, &redis->import.error);
     if (is_good) {
         redis->import.modules += rdb.modules;
@@ -444,7 +446,7 @@ static bool copy(struct redis *redis)
     for (redis->at = (uint32_t)(part >> 32); redis->at < redis->sources.count; redis->at++) {
         if (!snapshot_copy(redis) &&
             (import->error.size > 0 ||
-             !source_walk(redis, import->options->databases, (uint32_t)part, cursor, PASS_COPY))) {
+             !source_walk(redis, &import->options->databases, (uint32_t)part, cursor, PASS_COPY))) {
             return false;
         }
         part = 0;
@@ -459,7 +461,7 @@ static bool copy(struct redis *redis)
          * check that the cluster was not emptied. */
         import_save(import, 0, 0);
     }
-    return !import->load.is_mirror || sweep(redis, import->options->databases, PASS_MIRROR);
+    return !import->load.is_mirror || sweep(redis, &import->options->databases, PASS_MIRROR);
 }
 
 /* Reads the sources' current number of keys, and their function libraries and search indexes. */
@@ -547,7 +549,7 @@ static bool run(struct redis *redis, struct cli_move_options *options, struct cl
     }
     bool is_compared = options->follows && end == CLI_STANDBY_UNFIT;
     cli_progress_begin(&import->progress, "compare", 0);
-    return (options->skips_compare || is_compared || redis_compare(redis, UINT32_MAX)) &&
+    return (options->skips_compare || is_compared || redis_compare(redis, &options->databases)) &&
            access_end(redis);
 }
 

@@ -130,3 +130,22 @@ void key_list_free(struct key_list *list)
     key_set_free(&list->set);
     list->removed = 0;
 }
+
+void key_lists_add(struct key_lists *lists, uint32_t database, struct slice key)
+{
+    if (database >= lists->count) {
+        lists->at = mem_realloc(lists->at, (database + 1) * sizeof(*lists->at));
+        memset(lists->at + lists->count, 0, (database + 1 - lists->count) * sizeof(*lists->at));
+        lists->count = database + 1;
+    }
+    key_list_add(&lists->at[database], key);
+}
+
+void key_lists_free(struct key_lists *lists)
+{
+    for (uint32_t i = 0; i < lists->count; i++) {
+        key_list_free(&lists->at[i]);
+    }
+    mem_free(lists->at);
+    *lists = (struct key_lists){ 0 };
+}

@@ -40,3 +40,13 @@ void key_list_move(struct key_list *to, struct key_list *from);
  * again may be returned twice. */
 bool key_list_next(const struct key_list *list, struct slice *rest, struct slice *out);
 void key_list_free(struct key_list *list);
+
+/* A list of keys for each database up to the highest that was used. */
+struct key_lists {
+    /* An owned array, indexed by the database. */
+    struct key_list *at;
+    uint32_t count;
+};
+
+void key_lists_add(struct key_lists *lists, uint32_t database, struct slice key);
+void key_lists_free(struct key_lists *lists);

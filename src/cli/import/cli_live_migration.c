@@ -99,22 +99,17 @@ bool follow_is_interrupted(void)
 
 /* ── collecting changed keys ─────────────────────────────────────────────────────────────────── */
 
-static void lists_free(struct key_list lists[DATABASES])
-{
-    for (uint32_t i = 0; i < DATABASES; i++) {
-        key_list_free(&lists[i]);
-    }
-}
-
 void feed_distrust(struct feed *feed, const char *why)
 {
-    if (feed->stale_at_end == 0) {
+    if (!feed->is_stale_at_end) {
         printf("%s: %s, so all keys are %s, which makes the pause longer\n", feed->source->name,
                why, feed->is_ended ? "compared again" : "copied once more after Ctrl-C");
         (void)fflush(stdout);
-        feed->stale |= feed->is_ended ? UINT32_MAX : 0;
+        if (feed->is_ended) {
+            database_set_fill(&feed->stale);
+        }
     }
-    feed->stale_at_end = UINT32_MAX;
+    feed->is_stale_at_end = true;
 }
 
 void feed_note(struct feed *feed, uint32_t database, struct slice key)
@@ -123,8 +118,8 @@ void feed_note(struct feed *feed, uint32_t database, struct slice key)
     if (!import_wants(import, database)) {
         return;
     }
-    if (database < DATABASES) {
-        key_list_add(&feed->changed[database], key);
+    if (database < DATABASES_MAX) {
+        key_lists_add(&feed->changed, database, key);
     } else {
         const struct rdb_record record = { .database = database, .key = key };
         cli_load_refuse(&import->load, slice_from(load_unfit(&record)), key);
@@ -133,13 +128,14 @@ void feed_note(struct feed *feed, uint32_t database, struct slice key)
 
 bool follow_has_noted(const struct redis *redis, uint32_t database, struct slice key)
 {
-    return key_set_has(&redis->follow->feeds[redis->at].changed[database].set, 0, key);
+    const struct key_lists *changed = &redis->follow->feeds[redis->at].changed;
+    return database < changed->count && key_set_has(&changed->at[database].set, 0, key);
 }
 
 static void streams_note(struct feed *feed)
 {
-    for (uint32_t i = 0; feed->are_streams_stale && i < DATABASES; i++) {
-        for (struct slice rest = buffer_slice(&feed->streams[i].keys); rest.size > 0;) {
+    for (uint32_t i = 0; feed->are_streams_stale && i < feed->streams.count; i++) {
+        for (struct slice rest = buffer_slice(&feed->streams.at[i].keys); rest.size > 0;) {
             feed_note(feed, i, keys_next(&rest));
         }
     }
@@ -160,7 +156,7 @@ static bool feed_reopen(struct feed *feed)
     if (feed->is_replica) {
         return replica_open(feed);
     }
-    feed->stale = UINT32_MAX;
+    database_set_fill(&feed->stale);
     return events_open(feed);
 }
 
@@ -255,7 +251,9 @@ bool follow_begin(struct redis *redis)
     is_good = is_good && feeds_await(redis);
     for (uint32_t i = 0; i < count; i++) {
         /* No key has been copied yet, so a feed of keyspace events has no stale databases. */
-        follow->feeds[i].stale &= follow->feeds[i].is_replica ? UINT32_MAX : 0;
+        if (!follow->feeds[i].is_replica) {
+            database_set_clear(&follow->feeds[i].stale);
+        }
     }
     (void)fflush(stdout);
     return is_good;
@@ -281,8 +279,8 @@ bool follow_end(struct redis *redis)
         is_good = events_close(feed) && is_good;
         replica_close(feed);
         cli_conn_deinit(&feed->conn);
-        lists_free(feed->changed);
-        lists_free(feed->streams);
+        key_lists_free(&feed->changed);
+        key_lists_free(&feed->streams);
     }
     for (size_t i = 0; i < ARRAY_COUNT(interrupts); i++) {
         if (signal(interrupts[i], SIG_DFL) == SIG_IGN) {
@@ -321,8 +319,8 @@ static bool may_have_groups(const struct rdb_record *record)
 void follow_copied(struct redis *redis, const struct rdb_record *record)
 {
     struct follow *follow = redis->follow;
-    if (record->database < DATABASES && may_have_groups(record)) {
-        key_list_add(&follow->feeds[redis->at].streams[record->database], record->key);
+    if (record->database < DATABASES_MAX && may_have_groups(record)) {
+        key_lists_add(&follow->feeds[redis->at].streams, record->database, record->key);
     }
     if (follow->is_copied && record->value.size >= REST_BYTES_MIN &&
         follow->resting_count < RESTING_MAX) {
@@ -386,20 +384,19 @@ static bool feed_run(struct redis *redis)
 {
     struct feed *feed = &redis->follow->feeds[redis->at];
     streams_note(feed);
-    struct key_list changed[DATABASES];
+    struct key_lists changed = feed->changed;
     uint64_t offset = feed->replica.offset;
-    bool is_all = feed->stale == 0;
+    bool is_all = database_set_is_empty(&feed->stale);
     bool is_good = true;
-    memcpy(changed, feed->changed, sizeof(changed));
-    memset(feed->changed, 0, sizeof(changed));
-    for (uint32_t i = 0; is_good && i < DATABASES; i++) {
-        is_good = keys_run(redis, i, buffer_slice(&changed[i].keys), &is_all);
+    feed->changed = (struct key_lists){ 0 };
+    for (uint32_t i = 0; is_good && i < changed.count; i++) {
+        is_good = keys_run(redis, i, buffer_slice(&changed.at[i].keys), &is_all);
     }
-    lists_free(changed);
+    key_lists_free(&changed);
     /* Wait for all writes, so that a newer value of a key cannot overtake an older value on another
      * connection. */
     is_good = is_good && cli_load_finish(&redis->import.load);
-    if (is_good && is_all && feed->stale == 0) {
+    if (is_good && is_all && database_set_is_empty(&feed->stale)) {
         feed->replica.written = offset;
     }
     return is_good;
@@ -416,25 +413,34 @@ static void ready_take_back(struct follow *follow)
     follow->is_ready = false;
 }
 
+static bool wants_any(const struct redis *redis, const struct database_set *databases)
+{
+    struct database_set wanted = database_set_common(databases, &redis->import.options->databases);
+    return !database_set_is_empty(&wanted);
+}
+
 static bool round_run(struct redis *redis, bool is_last)
 {
     struct follow *follow = redis->follow;
-    uint32_t stale = 0;
+    struct database_set stale = { 0 };
     if (!feeds_await(redis)) {
         return false;
     }
     for (uint32_t i = 0; i < redis->sources.count; i++) {
         struct feed *feed = &follow->feeds[i];
-        stale |= feed->stale | (is_last ? feed->stale_at_end : 0);
-        feed->stale = 0;
+        if (is_last && feed->is_stale_at_end) {
+            database_set_fill(&stale);
+        }
+        database_set_add_all(&stale, &feed->stale);
+        database_set_clear(&feed->stale);
         feed->is_ended = is_last;
-        feed->are_streams_stale = is_last ? feed->stale_at_end == 0 : feed->are_streams_stale;
+        feed->are_streams_stale = is_last ? !feed->is_stale_at_end : feed->are_streams_stale;
     }
-    if ((stale & redis->import.options->databases) != 0) {
+    if (wants_any(redis, &stale)) {
         ready_take_back(follow);
     }
-    comparison_mark_stale(redis->comparison, stale);
-    bool is_good = stale == 0 || redis_mirror(redis, stale);
+    comparison_mark_stale(redis->comparison, &stale);
+    bool is_good = database_set_is_empty(&stale) || redis_mirror(redis, &stale);
     for (redis->at = 0; is_good && redis->at < redis->sources.count; redis->at++) {
         rests_end(follow, is_last ? UINT64_MAX : client_now_ms());
         is_good = feed_run(redis);
@@ -446,7 +452,7 @@ static bool round_run(struct redis *redis, bool is_last)
 
 static bool is_told_up_to(const struct feed *feed, uint64_t offset)
 {
-    return feed->stale == UINT32_MAX ||
+    return database_set_is_full(&feed->stale) ||
            (feed->is_replica ? feed->replica.offset >= offset : !feed->events.is_awaited);
 }
 
@@ -460,7 +466,7 @@ static bool feed_await(struct redis *redis, struct feed *feed)
     if (!feed->is_replica) {
         events_mark(feed);
     } else if (!text_to_u64(source_field(feed->source, "master_repl_offset"), &end)) {
-        feed->stale = UINT32_MAX;
+        database_set_fill(&feed->stale);
     }
     for (uint64_t heard_ms = client_now_ms(); !is_told_up_to(feed, end);) {
         uint64_t before = feed->replica.offset;
@@ -496,9 +502,9 @@ static bool last_compare(struct redis *redis)
     for (uint32_t at = 0; at < redis->sources.count; at++) {
         struct feed *feed = &redis->follow->feeds[at];
         streams_note(feed);
-        comparison_mark_stale(redis->comparison, feed->stale);
-        for (uint32_t i = 0; i < DATABASES; i++) {
-            for (struct slice rest = buffer_slice(&feed->changed[i].keys); rest.size > 0;) {
+        comparison_mark_stale(redis->comparison, &feed->stale);
+        for (uint32_t i = 0; i < feed->changed.count; i++) {
+            for (struct slice rest = buffer_slice(&feed->changed.at[i].keys); rest.size > 0;) {
                 comparison_mark_changed(redis->comparison, i, keys_next(&rest));
             }
         }
@@ -516,9 +522,9 @@ static uint64_t backlog_of(const struct redis *redis)
     bool is_stale = comparison_is_stale(redis->comparison);
     for (uint32_t at = 0; at < redis->sources.count; at++) {
         const struct feed *feed = &redis->follow->feeds[at];
-        is_stale = is_stale || (feed->stale & redis->import.options->databases) != 0;
-        for (uint32_t i = 0; i < DATABASES; i++) {
-            keys += feed->changed[i].set.count;
+        is_stale = is_stale || wants_any(redis, &feed->stale);
+        for (uint32_t i = 0; i < feed->changed.count; i++) {
+            keys += feed->changed.at[i].set.count;
         }
     }
     return is_stale ? UINT64_MAX : keys;

@@ -42,13 +42,13 @@ static inline struct slice keys_next(struct slice *rest)
 /* Copies the current values of `keys` from source redis->at to the cluster, and deletes those that
  * the source no longer has. */
 MUST_USE bool redis_keys_mirror(struct redis *redis, uint32_t database, struct slice keys);
-/* Copies all keys of the databases in the bit mask from all sources again, and deletes the imported
+/* Copies all keys of these databases from all sources again, and deletes the imported
  * keys that they no longer have. */
-MUST_USE bool redis_mirror(struct redis *redis, uint32_t databases);
+MUST_USE bool redis_mirror(struct redis *redis, const struct database_set *databases);
 /* These compare the given keys, or whole databases, with the cluster.  redis_keys_compare asks the
  * source that owns each key's slot, and may leave replies outstanding (cli_load_finish). */
 MUST_USE bool redis_keys_compare(struct redis *redis, uint32_t database, struct slice keys);
-MUST_USE bool redis_compare(struct redis *redis, uint32_t databases);
+MUST_USE bool redis_compare(struct redis *redis, const struct database_set *databases);
 /* Returns true if a key that only the cluster has was not written by the import, and so does not
  * count as a difference. */
 bool redis_is_foreign(const struct redis *redis, uint32_t database, struct slice key);

@@ -21,7 +21,9 @@ struct replay {
     uint32_t database;
     /* Maps each database to the number under which its keys are stored.  SWAPDB changes only this
      * table. */
-    uint32_t places[DATABASES];
+    uint32_t places[DATABASES_MAX];
+    /* The inverse of `places`. */
+    uint32_t owners[DATABASES_MAX];
     /* The keys whose values minidb cannot hold, under the database numbers with which keys are
      * stored (see `places`), which SWAPDB does not change. */
     struct key_set refused;
@@ -43,9 +45,10 @@ struct replay *replay_new(struct import *import)
     keyspace_init(&replay->keyspace, PARTITIONS_MIN, /* hash_seed= */ 0);
     /* Map all slots to the first partition, so that every command finds all its keys there. */
     replay->keyspace.slot_shift = (uint32_t)__builtin_ctz(SLOTS_COUNT);
+    replay->keyspace.databases = DATABASES_MAX;
     replay->kv = replay->keyspace.partitions[0];
-    for (uint32_t i = 0; i < DATABASES; i++) {
-        replay->places[i] = i;
+    for (uint32_t i = 0; i < DATABASES_MAX; i++) {
+        replay->places[i] = replay->owners[i] = i;
     }
     return replay;
 }
@@ -87,7 +90,7 @@ static struct command_ctx context_of(struct replay *replay, const struct command
 
 static struct slice placed(struct replay *replay, uint32_t database, struct slice key)
 {
-    char *room = arena_alloc(&replay->arena, key.size + DATABASE_MARK_BYTES);
+    char *room = arena_alloc(&replay->arena, key.size + DATABASE_PREFIX_BYTES_MAX);
     return database_key(room, replay->places[database], key);
 }
 
@@ -128,7 +131,7 @@ void replay_put(struct replay *replay, const struct rdb_record *record)
     if (why == NULL && value_put(replay, record) != RDB_OK) {
         why = "a value that is too large, or malformed";
     }
-    if (why != NULL && record->database < DATABASES) {
+    if (why != NULL && record->database < DATABASES_MAX) {
         (void)key_set_add(&replay->refused, replay->places[record->database], record->key);
     }
     if (why != NULL && import_wants(replay->import, record->database)) {
@@ -142,10 +145,8 @@ static bool entry_tell(struct replay *replay, const struct kv_entry *entry, uint
     struct rdb_record record = {
         .key = database_bare(kv_entry_key(entry)),
         .expire_ms = kv_entry_expire_ms(entry),
+        .database = replay->owners[database_of(kv_entry_key(entry))],
     };
-    while (replay->places[record.database] != database_of(kv_entry_key(entry))) {
-        record.database += 1;
-    }
     replay->out.size = 0;
     rdb_put_entry(&replay->out, entry, /* now_ms= */ 0);
     record.form = (unsigned char)replay->out.data[0];
@@ -168,18 +169,21 @@ bool replay_walk(struct replay *replay, record_fn *fn, void *context)
 
 /* ── commands that the server's code does not run here: NULL, or why not ─────────────────────── */
 
-static const char few_databases[] = "minidb has only databases 0 to 15";
+static const char few_databases[] = "minidb has only databases 0 to 4095";
 
 static const char *databases_swap(struct replay *replay, struct slice first, struct slice second)
 {
     uint64_t a = 0;
     uint64_t b = 0;
-    if (!text_to_u64(first, &a) || !text_to_u64(second, &b) || a >= DATABASES || b >= DATABASES) {
+    if (!text_to_u64(first, &a) || !text_to_u64(second, &b) || a >= DATABASES_MAX ||
+        b >= DATABASES_MAX) {
         return few_databases;
     }
     uint32_t place = replay->places[a];
     replay->places[a] = replay->places[b];
     replay->places[b] = place;
+    replay->owners[replay->places[a]] = (uint32_t)a;
+    replay->owners[replay->places[b]] = (uint32_t)b;
     return NULL;
 }
 
@@ -220,7 +224,7 @@ static bool is_special(struct replay *replay, uint32_t argc, const struct slice 
     } else if (slice_equal_nocase(argv[0], "flushall")) {
         kv_clear(replay->kv);
     } else if (slice_equal_nocase(argv[0], "flushdb")) {
-        if (replay->database < DATABASES) {
+        if (replay->database < DATABASES_MAX) {
             kv_clear_database(replay->kv, replay->places[replay->database], 0, 0);
         }
     } else if (slice_equal_nocase(argv[0], "function")) {
@@ -274,7 +278,7 @@ static const char *arguments_place(struct replay *replay, const struct command *
         bool names_one =
             command->id == COMMAND_ID_move ||
             (command->id == COMMAND_ID_copy && i > 3 && slice_equal_nocase(argv[i - 1], "db"));
-        if (names_one && text_to_u64(argv[i], &number) && number < DATABASES) {
+        if (names_one && text_to_u64(argv[i], &number) && number < DATABASES_MAX) {
             char *text = arena_alloc(&replay->arena, TEXT_I64_BYTES_MAX);
             argv[i] = slice_make(text, text_from_u64(replay->places[number], text));
         }
@@ -387,7 +391,7 @@ static bool places_module_key(struct replay *replay, const struct command *comma
             return false;
         }
     }
-    if (is_skipped && database < DATABASES) {
+    if (is_skipped && database < DATABASES_MAX) {
         (void)db_delete(&ctx, placed(replay, (uint32_t)database, record.key));
     }
     return is_skipped;
@@ -396,7 +400,7 @@ static bool places_module_key(struct replay *replay, const struct command *comma
 static const char *command_run(struct replay *replay, uint32_t argc, struct slice *argv)
 {
     const struct command *command = command_resolve(argc, argv);
-    if (replay->database >= DATABASES) {
+    if (replay->database >= DATABASES_MAX) {
         bool stays =
             command == NULL || (command->id != COMMAND_ID_move && command->id != COMMAND_ID_copy);
         return stays && !import_wants(replay->import, replay->database) ? NULL : few_databases;
@@ -430,9 +434,9 @@ static const char *command_run(struct replay *replay, uint32_t argc, struct slic
  * or a reply. */
 static bool is_plain_set(const struct replay *replay, uint32_t argc, const struct slice *argv)
 {
-    return argc == 3 && slice_equal(argv[0], slice_from("SET")) && replay->database < DATABASES &&
-           replay->refused.count == 0 && argv[1].size <= KEY_BYTES_MAX &&
-           argv[2].size <= VALUE_BYTES_MAX;
+    return argc == 3 && slice_equal(argv[0], slice_from("SET")) &&
+           replay->database < DATABASES_MAX && replay->refused.count == 0 &&
+           argv[1].size <= KEY_BYTES_MAX && argv[2].size <= VALUE_BYTES_MAX;
 }
 
 bool replay_run(struct replay *replay, uint32_t argc, struct slice *argv, struct slice *out_why)

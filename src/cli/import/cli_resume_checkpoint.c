@@ -65,7 +65,7 @@ static bool parse(struct slice rest, struct cli_resume *out)
                    cli_number_next(&rest, &out->expired) && cli_number_next(&rest, &out->refused) &&
                    cli_number_next(&rest, &database) && cli_number_next(&rest, &key_size) &&
                    key_size == rest.size && key_size <= RESUME_KEY_BYTES_MAX &&
-                   database < DATABASES;
+                   database < DATABASES_MAX;
     if (is_good) {
         out->database = (uint32_t)database;
         buffer_append_slice(&out->key, rest);

@@ -360,7 +360,7 @@ void cli_indexes_write(struct cli_catalog *catalog, struct cli_load *load,
     cli_indexes_sort(&catalog->indexes);
     struct slice rest = buffer_slice(&catalog->indexes);
     catalog->indexes_defined = 0;
-    while (cli_move_wants(options->databases, 0) && load->error->size == 0 &&
+    while (cli_move_wants(&options->databases, 0) && load->error->size == 0 &&
            rdb_texts_next(&rest, &packed)) {
         struct slice why = index_write(load, packed, &error);
         size_t before = catalog->left.size;

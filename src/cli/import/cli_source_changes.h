@@ -63,16 +63,15 @@ struct events_feed {
 struct feed {
     struct source *source;
     struct cli_conn conn;
-    struct key_list changed[DATABASES];
+    struct key_lists changed;
     /* The stream keys that have consumer groups.  Reading from a group changes the stream, possibly
      * without any notification. */
-    struct key_list streams[DATABASES];
+    struct key_lists streams;
     bool are_streams_stale;
-    /* A bit mask of the databases that must be copied again in full. */
-    uint32_t stale;
-    /* A bit mask of the databases that may change without notification, and so are copied again at
-     * the end. */
-    uint32_t stale_at_end;
+    /* The databases that must be copied again in full. */
+    struct database_set stale;
+    /* True if keys may change without notification, so that all are copied again at the end. */
+    bool is_stale_at_end;
     /* The final copying of changed keys has begun, so keys reported from now on are only
      * compared. */
     bool is_ended;

@@ -141,7 +141,9 @@ bool events_tick(struct feed *feed)
     for (struct slice rest = cli_text(reply, 0), line; cli_line_next(&rest, &line);) {
         line_count(events, line);
     }
-    feed->stale |= events->flushes != before.flushes ? UINT32_MAX : 0;
+    if (events->flushes != before.flushes) {
+        database_set_fill(&feed->stale);
+    }
     feed->are_streams_stale = feed->are_streams_stale || events->reads != before.reads;
     if (events->infos <= before.infos) {
         feed_distrust(feed, "its statistics of commands are missing, or were reset");

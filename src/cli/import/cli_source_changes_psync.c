@@ -134,7 +134,7 @@ static bool full_begin(struct feed *feed, struct slice id, struct slice rest)
     replica->written = 0;
     snapshot_drop(feed);
     if (replica->snapshots > 1) {
-        feed->stale = UINT32_MAX;
+        database_set_fill(&feed->stale);
         return true;
     }
     /* Save the snapshot in a temporary file.  If that fails, the import still works, but more
@@ -240,11 +240,6 @@ static void snapshot_take(struct feed *feed)
 
 /* ── commands ────────────────────────────────────────────────────────────────────────────────── */
 
-static uint32_t bit_of(uint64_t database)
-{
-    return database < DATABASES ? 1u << database : 0;
-}
-
 /* Asks the source for the keys of a command (COMMAND GETKEYS), and marks them as changed.  A
  * command without keys may have changed anything, so all databases become stale. */
 static bool keys_ask(struct feed *feed, struct cli_command_args *words)
@@ -257,7 +252,7 @@ static bool keys_ask(struct feed *feed, struct cli_command_args *words)
         return false;
     }
     if (reply->nodes[0].kind != CLI_ARRAY || reply->count == 1) {
-        feed->stale = UINT32_MAX;
+        database_set_fill(&feed->stale);
     }
     for (uint32_t i = 1; i < reply->count; i++) {
         feed_note(feed, feed->replica.database, cli_text(reply, i));
@@ -300,9 +295,10 @@ static bool command_take(struct feed *feed, struct cli_command_args *words)
         feed->replica.database = (uint32_t)numbers[0];
     } else if (slice_equal_nocase(argv[0], "swapdb") && words->count == 3 &&
                text_to_u64(argv[1], &numbers[0]) && text_to_u64(argv[2], &numbers[1])) {
-        feed->stale |= bit_of(numbers[0]) | bit_of(numbers[1]);
+        database_set_add(&feed->stale, numbers[0]);
+        database_set_add(&feed->stale, numbers[1]);
     } else if (slice_equal_nocase(argv[0], "flushdb")) {
-        feed->stale |= bit_of(feed->replica.database);
+        database_set_add(&feed->stale, feed->replica.database);
     } else if (cli_word_is_one_of(argv[0], "eval evalsha")) {
         /* Redis before 7.0 replicates scripts verbatim, and a script may not declare all its
          * keys. */

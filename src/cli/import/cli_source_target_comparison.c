@@ -39,9 +39,11 @@ struct ledger {
 struct comparison {
     struct redis *redis;
     struct target_feed target;
-    struct ledger ledgers[DATABASES];
-    /* A bit mask of the databases that need a full comparison. */
-    uint32_t stale;
+    struct ledger ledgers[DATABASES_MAX];
+    /* The number of ledgers up to the last one that was used. */
+    uint32_t used;
+    /* The databases that need a full comparison. */
+    struct database_set stale;
     uint32_t losses;
     /* The cluster's change feed is unavailable, so all keys are compared at the end. */
     bool is_blind;
@@ -71,14 +73,22 @@ static void ledger_forget(struct ledger *ledger, struct slice key)
     key_list_remove(&ledger->differing, key);
 }
 
+static bool has_ledger(const struct comparison *comparison, uint32_t database)
+{
+    return comparison != NULL && database < DATABASES_MAX &&
+           import_wants(&comparison->redis->import, database) &&
+           !database_set_has(&comparison->stale, database);
+}
+
 /* Returns the comparison state of a database, or NULL if it is not imported or is waiting for a
  * full comparison. */
 static struct ledger *ledger_of(struct comparison *comparison, uint32_t database)
 {
-    bool is_kept = comparison != NULL && database < DATABASES &&
-                   import_wants(&comparison->redis->import, database) &&
-                   !cli_move_wants(comparison->stale, database);
-    return is_kept ? &comparison->ledgers[database] : NULL;
+    if (!has_ledger(comparison, database)) {
+        return NULL;
+    }
+    comparison->used = database < comparison->used ? comparison->used : database + 1;
+    return &comparison->ledgers[database];
 }
 
 void comparison_mark_changed(struct comparison *comparison, uint32_t database, struct slice key)
@@ -89,13 +99,21 @@ void comparison_mark_changed(struct comparison *comparison, uint32_t database, s
     }
 }
 
-void comparison_mark_stale(struct comparison *comparison, uint32_t databases)
+static void mark_stale(struct comparison *comparison, uint32_t database)
 {
-    for (uint32_t i = 0; i < DATABASES; i++) {
-        if (cli_move_wants(databases, i) && ledger_of(comparison, i) != NULL) {
-            ledger_free(&comparison->ledgers[i]);
-            comparison->stale |= 1u << i;
-        }
+    if (!has_ledger(comparison, database)) {
+        return;
+    }
+    database_set_add(&comparison->stale, database);
+    if (database < comparison->used) {
+        ledger_free(&comparison->ledgers[database]);
+    }
+}
+
+void comparison_mark_stale(struct comparison *comparison, const struct database_set *databases)
+{
+    for (uint32_t i = 0; database_set_next(databases, &i); i++) {
+        mark_stale(comparison, i);
     }
 }
 
@@ -138,13 +156,14 @@ static bool mismatch_take(void *context, uint32_t database, struct slice key, bo
 
 bool comparison_is_stale(const struct comparison *comparison)
 {
-    return comparison != NULL && !comparison->is_blind && comparison->stale != 0;
+    return comparison != NULL && !comparison->is_blind &&
+           !database_set_is_empty(&comparison->stale);
 }
 
 uint64_t comparison_backlog(const struct comparison *comparison)
 {
     uint64_t keys = 0;
-    for (uint32_t i = 0; comparison != NULL && i < DATABASES; i++) {
+    for (uint32_t i = 0; comparison != NULL && i < comparison->used; i++) {
         keys += comparison->ledgers[i].fresh.set.count + comparison->ledgers[i].ripe.set.count;
     }
     return keys;
@@ -156,14 +175,14 @@ static void change_take(void *context, uint32_t database, struct slice key)
 {
     if (key.data != NULL) {
         comparison_mark_changed(context, database, key);
-    } else if (database < DATABASES) {
-        comparison_mark_stale(context, 1u << database);
+    } else {
+        mark_stale(context, database);
     }
 }
 
 static void feed_lost(struct comparison *comparison, bool is_for_good)
 {
-    comparison_mark_stale(comparison, UINT32_MAX);
+    comparison_mark_stale(comparison, &comparison->redis->import.options->databases);
     comparison->is_blind = is_for_good || ++comparison->losses == LOSSES_MAX;
     printf("the cluster's changes are not known (%s): all keys are compared %s\n",
            comparison->target.why,
@@ -210,7 +229,7 @@ void comparison_begin(struct redis *redis)
         (struct target_feed){ .load = load, .on_change = change_take, .context = comparison };
     load->on_mismatch = mismatch_take;
     load->context = comparison;
-    comparison_mark_stale(comparison, UINT32_MAX);
+    comparison_mark_stale(comparison, &comparison->redis->import.options->databases);
 }
 
 void comparison_free(struct comparison *comparison)
@@ -220,7 +239,7 @@ void comparison_free(struct comparison *comparison)
     }
     comparison->redis->import.load.on_mismatch = NULL;
     target_feed_close(&comparison->target);
-    for (uint32_t i = 0; i < DATABASES; i++) {
+    for (uint32_t i = 0; i < comparison->used; i++) {
         ledger_free(&comparison->ledgers[i]);
     }
     mem_free(comparison);
@@ -230,9 +249,9 @@ void comparison_free(struct comparison *comparison)
 
 static bool stale_compare(struct comparison *comparison)
 {
-    uint32_t stale = comparison->stale;
-    comparison->stale = 0;
-    return stale == 0 || redis_compare(comparison->redis, stale);
+    struct database_set stale = comparison->stale;
+    database_set_clear(&comparison->stale);
+    return database_set_is_empty(&stale) || redis_compare(comparison->redis, &stale);
 }
 
 /* Compares a database's changed keys that have not changed again since the last call, or all
@@ -266,7 +285,7 @@ static bool doubts_compare(struct comparison *comparison, uint32_t database, boo
 static bool all_doubts_compare(struct comparison *comparison, bool is_all)
 {
     bool is_good = true;
-    for (uint32_t i = 0; is_good && i < DATABASES; i++) {
+    for (uint32_t i = 0; is_good && i < comparison->used; i++) {
         is_good = doubts_compare(comparison, i, is_all);
     }
     return is_good && cli_load_finish(&comparison->redis->import.load);
@@ -319,17 +338,17 @@ static bool is_count_right(const struct comparison *comparison, uint32_t databas
 bool comparison_finish(struct comparison *comparison)
 {
     struct import *import = &comparison->redis->import;
-    for (uint32_t i = 0; !comparison->is_blind && i < DATABASES; i++) {
-        if (ledger_of(comparison, i) != NULL && !is_count_right(comparison, i)) {
+    for (uint32_t i = 0; !comparison->is_blind && i < DATABASES_MAX; i++) {
+        if (has_ledger(comparison, i) && !is_count_right(comparison, i)) {
             printf("database %u has keys that were not told of: it is compared again\n", i);
-            comparison_mark_stale(comparison, 1u << i);
+            mark_stale(comparison, i);
         }
     }
     if (!stale_compare(comparison)) {
         return false;
     }
     import->load.equal = 0;
-    for (uint32_t i = 0; i < DATABASES; i++) {
+    for (uint32_t i = 0; i < comparison->used; i++) {
         struct ledger *ledger = &comparison->ledgers[i];
         struct slice key;
         key_list_move(&ledger->fresh, &ledger->differing);
@@ -341,7 +360,7 @@ bool comparison_finish(struct comparison *comparison)
     }
     comparison->is_final = true;
     bool is_good = all_doubts_compare(comparison, /* is_all= */ true);
-    for (uint32_t i = 0; i < DATABASES; i++) {
+    for (uint32_t i = 0; i < comparison->used; i++) {
         import->foreign += comparison->ledgers[i].foreign.count;
     }
     return is_good;

@@ -23,10 +23,10 @@
 void comparison_begin(struct redis *redis);
 void comparison_free(struct comparison *comparison);
 
-/* These mark one key, or all keys of the databases in a bit mask, for another comparison, because
+/* These mark one key, or all keys of some databases, for another comparison, because
  * the source or the target has changed them. */
 void comparison_mark_changed(struct comparison *comparison, uint32_t database, struct slice key);
-void comparison_mark_stale(struct comparison *comparison, uint32_t databases);
+void comparison_mark_stale(struct comparison *comparison, const struct database_set *databases);
 /* Processes the changes that the target cluster has reported since the last call.  It must be
  * called often. */
 void comparison_listen(struct comparison *comparison);

@@ -31,7 +31,7 @@ static void change_take(const struct target_feed *target, const struct minidb_ch
         target->on_change(target->context, change->database,
                           slice_make(change->key.data, change->key.size));
     } else if (!slice_equal_nocase(name, "function") && !slice_begins(name, "FT.")) {
-        for (uint32_t i = 0; i < DATABASES; i++) {
+        for (uint32_t i = 0; i < DATABASES_MAX; i++) {
             target->on_change(target->context, i, slice_make(NULL, 0));
         }
     }

@@ -283,20 +283,30 @@ static const struct cli_reply *source_asked(void *context, const struct slice *a
     return source_try_args(context, args, count);
 }
 
+/* Of a Redis server's options only the number of databases is a setting here.  The keys alone do
+ * not tell it, since an application may need a database that is still empty. */
+static bool databases_read(struct source *source, struct buffer *text)
+{
+    const struct cli_reply *reply = source_try(source, "CONFIG GET databases");
+    if (reply != NULL) {
+        config_sync_settings_add(text, reply);
+    }
+    return reply != NULL;
+}
+
 static bool settings_bring(struct bringing *bringing, struct source *source)
 {
-    if (source_field(source, "minidb_version").size == 0) {
-        return true;
-    }
+    bool is_minidb = source_field(source, "minidb_version").size > 0;
     struct buffer theirs = { 0 };
     struct slice ignored;
     bool is_good =
-        config_sync_settings_read((struct config_sync_server){ source_asked, source }, &theirs,
-                                  &ignored) &&
+        (is_minidb ? config_sync_settings_read((struct config_sync_server){ source_asked, source },
+                                               &theirs, &ignored)
+                   : databases_read(source, &theirs)) &&
         (bringing->is_last
              ? config_sync_settings(&bringing->config_sync, buffer_slice(&theirs))
              : config_sync_settings_preview(&bringing->config_sync, buffer_slice(&theirs)));
-    if (is_good && theirs.size == 0) {
+    if (is_good && is_minidb && theirs.size == 0) {
         printf("not taken: settings, which the source does not tell (CONFIG GET)\n");
     }
     buffer_free(&theirs);

@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "cli/backup/cli_origin_cluster_info.h"
 #include "cli/bulk_load/cli_load.h"
+#include "cli/bulk_load/cli_target_databases.h"
 #include "services/request_size_limits.h"
 
 #include <errno.h>
@@ -28,7 +29,8 @@ enum {
 
 void cli_apply_init(struct cli_apply *apply, struct cli_conn *target, struct buffer *error)
 {
-    *apply = (struct cli_apply){ .request_words_max = REQUEST_ARGS_0_7_MAX };
+    *apply =
+        (struct cli_apply){ .request_words_max = REQUEST_ARGS_0_7_MAX, .databases = DATABASES_MIN };
     cli_retry_client_init(&apply->target, target, error);
 }
 
@@ -232,6 +234,7 @@ bool cli_apply_find_loss(struct cli_apply *apply)
     apply->has_gap = false;
     apply->target.error->size = 0;
     apply->raised_to = 0;
+    apply->databases = DATABASES_MIN;
     batch_drop(apply);
     if (!is_still_ours(apply, &failed)) {
         return false;
@@ -331,6 +334,24 @@ bool cli_apply_wait(struct cli_apply *apply)
     return cli_retry_client_check(&apply->target, reply);
 }
 
+static const struct cli_reply *target_ask(void *context, const struct slice *args, uint32_t count)
+{
+    return cli_retry_client_ask_args(context, args, count);
+}
+
+/* Makes sure that the standby has the database, before a batch selects it. */
+static bool database_reach(struct cli_apply *apply, uint32_t database)
+{
+    if (LIKELY(database < apply->databases)) {
+        return true;
+    }
+    struct config_sync_server target = { target_ask, &apply->target };
+    uint32_t count =
+        cli_apply_wait(apply) ? target_databases_reach(target, database, apply->target.error) : 0;
+    apply->databases = count > 0 ? count : DATABASES_MIN;
+    return count > 0;
+}
+
 /* Sends one EXEC that holds the progress record and `calls`, which has `words` arguments.  It first
  * waits for the previous batch. */
 static bool exec_send(struct cli_apply *apply, struct slice calls, uint32_t words)
@@ -375,6 +396,9 @@ bool cli_apply_send(struct cli_apply *apply)
 bool cli_apply_command(struct cli_apply *apply, uint32_t database, const struct slice *words,
                        uint32_t count)
 {
+    if (!database_reach(apply, database)) {
+        return false;
+    }
     struct buffer *out = call_begin(apply, database, words[0], count);
     for (uint32_t i = 1; i < count; i++) {
         cli_request_arg(out, words[i]);
@@ -386,6 +410,9 @@ bool cli_apply_request(struct cli_apply *apply, uint32_t database, struct slice 
                        uint32_t count)
 {
     const char *words = (const char *)memchr(request.data, '\n', request.size) + 1;
+    if (!database_reach(apply, database)) {
+        return false;
+    }
     database_select(apply, database);
     pairs_end(apply);
     number_put(&apply->calls, count);
@@ -465,7 +492,8 @@ bool cli_apply_commit(struct cli_apply *apply, const struct minidb_commit *commi
     }
     for (size_t at = record->offset; at < commit->count; at++) {
         const struct minidb_change *change = &commit->changes[at];
-        if (at > 0 && !has_room(apply, change) && !part_send(apply, at)) {
+        if (!database_reach(apply, change->database) ||
+            (at > 0 && !has_room(apply, change) && !part_send(apply, at))) {
             return false;
         }
         struct buffer *out =

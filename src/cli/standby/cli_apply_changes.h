@@ -37,6 +37,8 @@ struct cli_apply {
     uint32_t request_words_max;
     /* The database that is selected at the end of the current batch. */
     uint32_t database;
+    /* The number of databases that the standby is known to have. */
+    uint32_t databases;
     bool is_under_way;
     /* The reason for a failure: the standby was promoted, or another applier has claimed it. */
     bool is_promoted, is_replaced;

@@ -225,7 +225,9 @@ static bool target_is_empty(struct follower *follower)
         reply = cli_retry_client_ask(target, "FT._LIST");
         is_empty = reply != NULL && reply->count == 1;
     }
-    for (uint32_t i = 0; is_empty && i < DATABASES; i++) {
+    uint32_t databases = is_empty ? cli_load_databases(&import->load) : 0;
+    is_empty = databases > 0;
+    for (uint32_t i = 0; is_empty && i < databases; i++) {
         reply = load_ask(&import->load, i, &size, 1);
         is_empty = cli_retry_client_check(target, reply) && reply->nodes[0].integer == 0;
     }
@@ -259,7 +261,7 @@ static bool is_possible(struct follower *follower)
     if (!cli_apply_status(&follower->apply)) {
         return false;
     }
-    if (import->options->databases != UINT32_MAX || import->options->skips_functions) {
+    if (!database_set_is_full(&import->options->databases) || import->options->skips_functions) {
         return cli_fail(&import->error, "a standby takes all databases and functions");
     }
     struct position now = { 0 };

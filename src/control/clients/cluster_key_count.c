@@ -3,10 +3,13 @@
  */
 #include "control/clients/cluster_key_count.h"
 
+#include "base/assert.h"
 #include "base/endian.h"
 #include "base/features.h"
 #include "base/mem.h"
 #include "base/node_set.h"
+#include "base/varint.h"
+#include "base/wire_reader.h"
 #include "control/cluster.h"
 #include "control/health/liveness.h"
 #include "network/peer/peers.h"
@@ -15,15 +18,13 @@
 #include "replication/consensus.h"
 
 enum { ROUND_BYTES = 8, PARTITION_BYTES = 4, DATABASE_BYTES = 24 };
-_Static_assert(DATABASES <= 16, "a u16 has a bit for each database");
+_Static_assert(DATABASES_MIN <= 16, "a u16 has a bit for each low database");
 
 /* The key counts that the leader of a partition has reported. */
 struct count {
     /* The round of requests that these counts answer, or 0 if none have been reported. */
     uint64_t round;
-    struct {
-        uint64_t keys, volatile_keys, expire_ms;
-    } databases[DATABASES];
+    struct database_counts databases;
 };
 
 struct census {
@@ -33,16 +34,20 @@ struct census {
     /* The leaders that have not been asked yet, and those that have not answered yet, by index in
      * the list of members. */
     struct node_set unasked, awaited;
+    uint32_t partitions;
     /* The reported key counts, indexed by partition. */
     struct count counts[];
 };
 
 void census_free(struct census *census)
 {
+    for (uint32_t i = 0; census != NULL && i < census->partitions; i++) {
+        database_counts_free(&census->counts[i].databases);
+    }
     mem_free(census);
 }
 
-void census_add(const struct cluster *cluster, uint32_t partition, struct kv_database *sums)
+void census_add(const struct cluster *cluster, uint32_t partition, struct database_counts *sums)
 {
     const struct census *census = cluster->census;
     const struct replica *replica =
@@ -52,16 +57,7 @@ void census_add(const struct cluster *cluster, uint32_t partition, struct kv_dat
         kv_databases_add(cluster->shard->keyspace.partitions[partition], sums);
         return;
     }
-    const struct count *count = &census->counts[partition];
-    for (uint32_t i = 0; i < DATABASES; i++) {
-        if (count->databases[i].keys > 0) {
-            uint64_t volatile_keys = count->databases[i].volatile_keys;
-            sums[i].keys += count->databases[i].keys;
-            sums[i].volatile_keys += volatile_keys;
-            sums[i].expire_ms_sum +=
-                (unsigned __int128)count->databases[i].expire_ms * volatile_keys;
-        }
-    }
+    database_counts_add_all(sums, &census->counts[partition].databases);
 }
 
 /* ── rounds ──────────────────────────────────────────────────────────────────────────────────── */
@@ -143,6 +139,7 @@ bool census_awaits(struct cluster *cluster, struct conn *conn)
         if (cluster->census == NULL) {
             cluster->census =
                 mem_zalloc(sizeof(struct census) + keyspace->count * sizeof(struct count));
+            cluster->census->partitions = keyspace->count;
         }
         *round = cluster->census->wanted = cluster->census->begun + 1;
     }
@@ -156,42 +153,104 @@ bool census_awaits(struct cluster *cluster, struct conn *conn)
 
 /* ── frames ──────────────────────────────────────────────────────────────────────────────────── */
 
-static void partition_write(const struct keyspace *keyspace, uint32_t partition, struct buffer *out)
+static uint64_t mean_expiry_ms(struct kv_database one)
 {
-    char bytes[PARTITION_BYTES + DATABASES * DATABASE_BYTES];
+    return one.volatile_keys == 0 ? 0 : (uint64_t)(one.expire_ms_sum / one.volatile_keys);
+}
+
+static void partition_write(uint32_t partition, const struct database_counts *counts,
+                            struct buffer *out)
+{
+    char bytes[PARTITION_BYTES + DATABASES_MIN * DATABASE_BYTES];
     size_t size = PARTITION_BYTES;
     uint32_t used = 0;
-    struct kv_database all[DATABASES] = { 0 };
-    kv_databases_add(keyspace->partitions[partition], all);
-    for (uint32_t i = 0; i < DATABASES; i++) {
-        struct kv_database one = all[i];
-        if (one.keys > 0) {
-            store_u64(bytes + size, one.keys);
-            store_u64(bytes + size + 8, one.volatile_keys);
-            store_u64(bytes + size + 16, one.volatile_keys == 0
-                                             ? 0
-                                             : (uint64_t)(one.expire_ms_sum / one.volatile_keys));
-            size += DATABASE_BYTES;
-            used |= 1U << i;
-        }
+    for (uint32_t i = 0; i < counts->count; i++, size += DATABASE_BYTES) {
+        const struct database_count *one = &counts->items[i];
+        ASSERT(one->database < DATABASES_MIN);
+        store_u64(bytes + size, one->sum.keys);
+        store_u64(bytes + size + 8, one->sum.volatile_keys);
+        store_u64(bytes + size + 16, mean_expiry_ms(one->sum));
+        used |= 1U << one->database;
     }
     store_u16(bytes, (uint16_t)partition);
     store_u16(bytes + 2, (uint16_t)used);
     buffer_append(out, bytes, size);
 }
 
+static void list_send(struct cluster *cluster, const struct peer_event *ask, uint32_t partition,
+                      const struct database_counts *counts)
+{
+    struct buffer body = { 0 };
+    char number[sizeof(uint16_t)];
+    store_u16(number, (uint16_t)partition);
+    buffer_append(&body, ask->body.data, ROUND_BYTES);
+    buffer_append(&body, number, sizeof(number));
+    for (uint32_t i = 0; i < counts->count; i++) {
+        const struct database_count *one = &counts->items[i];
+        buffer_append_varint(&body, one->database);
+        buffer_append_varint(&body, one->sum.keys);
+        buffer_append_varint(&body, one->sum.volatile_keys);
+        buffer_append_varint(&body, mean_expiry_ms(one->sum));
+    }
+    (void)peers_frame_send(cluster->peers, ask->link, PEER_FRAME_CENSUS_LIST, buffer_slice(&body));
+    buffer_free(&body);
+}
+
 static void tell(struct cluster *cluster, const struct peer_event *ask)
 {
     const struct keyspace *keyspace = &cluster->shard->keyspace;
     struct buffer body = { 0 };
+    struct database_counts counts = { 0 };
     buffer_append(&body, ask->body.data, ROUND_BYTES);
     for (uint32_t i = 0; i < keyspace->count; i++) {
-        if (replica_is_leader(consensus_replica(cluster->consensus, i))) {
-            partition_write(keyspace, i, &body);
+        if (!replica_is_leader(consensus_replica(cluster->consensus, i))) {
+            continue;
+        }
+        counts.count = 0;
+        kv_databases_add(keyspace->partitions[i], &counts);
+        if (!kv_has_high_databases(keyspace->partitions[i])) {
+            partition_write(i, &counts, &body);
+        } else if (feature_is_on(keyspace->cluster_version, FEATURE_CENSUS_LISTS)) {
+            list_send(cluster, ask, i, &counts);
         }
     }
     (void)peers_frame_send(cluster->peers, ask->link, PEER_FRAME_CENSUS_TELL, buffer_slice(&body));
+    database_counts_free(&counts);
     buffer_free(&body);
+}
+
+static struct kv_database counts_read(struct wire *body, bool is_list)
+{
+    uint64_t numbers[3];
+    for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) {
+        numbers[i] = is_list ? wire_number(body) : wire_fixed(body, sizeof(uint64_t));
+    }
+    return (struct kv_database){ numbers[0], numbers[1],
+                                 (unsigned __int128)numbers[1] * numbers[2] };
+}
+
+/* Stores the next partition's key counts in a reply, unless they are malformed or outdated. */
+static void partition_take(struct census *census, uint64_t round, struct wire *body, bool is_list)
+{
+    uint64_t partition = wire_fixed(body, sizeof(uint16_t));
+    struct database_counts counts = { 0 };
+    for (uint64_t used = is_list ? 0 : wire_fixed(body, sizeof(uint16_t)); used != 0;
+         used &= used - 1) {
+        *database_counts_at(&counts, (uint32_t)__builtin_ctzll(used)) = counts_read(body, is_list);
+    }
+    while (is_list && body->left.size > 0 && !body->has_failed) {
+        uint32_t database = wire_below(body, DATABASES_MAX);
+        *database_counts_at(&counts, database) = counts_read(body, is_list);
+    }
+    if (partition >= census->partitions) {
+        wire_fail(body);
+    }
+    if (body->has_failed || round < census->counts[partition].round) {
+        database_counts_free(&counts);
+        return;
+    }
+    database_counts_free(&census->counts[partition].databases);
+    census->counts[partition] = (struct count){ round, counts };
 }
 
 /* Stores the key counts in a leader's reply, up to any malformed part.  Late replies are used too,
@@ -200,40 +259,23 @@ static void take(struct cluster *cluster, const struct peer_event *event)
 {
     struct census *census = cluster->census;
     const struct member *sender = members_find(&cluster->members, event->number);
-    uint64_t round = load_u64(event->body.data);
+    struct wire body = wire_of(event->body);
+    uint64_t round = wire_fixed(&body, ROUND_BYTES);
+    bool is_list = event->frame_kind == PEER_FRAME_CENSUS_LIST;
     if (census == NULL || sender == NULL || round > census->begun) {
         return;
     }
-    if (round == census->begun) {
+    if (round == census->begun && !is_list) {
         node_set_remove(&census->awaited, (uint32_t)(sender - cluster->members.items));
     }
-    const char *end = event->body.data + event->body.size;
-    for (const char *at = event->body.data + ROUND_BYTES; end - at >= PARTITION_BYTES;) {
-        uint32_t partition = load_u16(at);
-        uint32_t used = load_u16(at + 2);
-        at += PARTITION_BYTES;
-        if (partition >= cluster->shard->keyspace.count ||
-            (end - at) / DATABASE_BYTES < __builtin_popcount(used)) {
-            return;
-        }
-        struct count count = { .round = round };
-        for (uint32_t i = 0; i < DATABASES; i++) {
-            if ((used >> i & 1) != 0) {
-                count.databases[i].keys = load_u64(at);
-                count.databases[i].volatile_keys = load_u64(at + 8);
-                count.databases[i].expire_ms = load_u64(at + 16);
-                at += DATABASE_BYTES;
-            }
-        }
-        if (round >= census->counts[partition].round) {
-            census->counts[partition] = count;
-        }
+    while (body.left.size > 0 && !body.has_failed) {
+        partition_take(census, round, &body, is_list);
     }
 }
 
 bool census_on_frame(struct cluster *cluster, const struct peer_event *event)
 {
-    if (event->frame_kind != PEER_FRAME_CENSUS_ASK && event->frame_kind != PEER_FRAME_CENSUS_TELL) {
+    if (event->frame_kind < PEER_FRAME_CENSUS_ASK || event->frame_kind > PEER_FRAME_CENSUS_LIST) {
         return false;
     }
     if (event->body.size < ROUND_BYTES) {

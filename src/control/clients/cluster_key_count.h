@@ -12,6 +12,11 @@
  *   CENSUS_TELL   u64 round, and for each partition that the sender leads: u16 partition, u16 with
  *                 a bit for each database that has keys, and for each of those: u64 keys, u64 keys
  *                 that expire, u64 their mean time of expiry (Unix ms)
+ *   CENSUS_LIST   u64 round, u16 partition, and for each database that has keys four varints: its
+ *                 number, and the same three counts
+ *
+ * A partition with keys in a high database (base/database_prefix.h) is left out of CENSUS_TELL, and
+ * gets a CENSUS_LIST before it.  So no frame grows with both partitions and databases.
  */
 #pragma once
 
@@ -22,16 +27,16 @@ struct cluster;
 struct conn;
 struct peer_event;
 
-/* The request for a node's key counts and its reply.  Both are sent on the CLIENT channel. */
-enum { PEER_FRAME_CENSUS_ASK = 155, PEER_FRAME_CENSUS_TELL = 156 };
+/* The request for a node's key counts and its replies.  All are sent on the CLIENT channel. */
+enum { PEER_FRAME_CENSUS_ASK = 155, PEER_FRAME_CENSUS_TELL = 156, PEER_FRAME_CENSUS_LIST = 157 };
 
 /* Frees the state of the cluster key count.  NULL is allowed. */
 void census_free(struct census *census);
 /* Makes a client's INFO wait until all leaders have been asked for their key counts.  Returns true
  * if the connection was suspended; it must call this again when it is woken. */
 bool census_awaits(struct cluster *cluster, struct conn *conn);
-/* Adds a partition's key counts to `sums`, which has one element for each of the DATABASES. */
-void census_add(const struct cluster *cluster, uint32_t partition, struct kv_database *sums);
+/* Adds a partition's key counts to `sums`. */
+void census_add(const struct cluster *cluster, uint32_t partition, struct database_counts *sums);
 
 /* Advances the round that collects key counts.  A member calls it in each turn of the event
  * loop. */

@@ -7,6 +7,7 @@
 #include "control/cluster.h"
 #include "control/health/capacity_reports.h"
 #include "control/health/liveness.h"
+#include "control/membership/database_count.h"
 #include "control/moves/rebalance.h"
 #include "io/log.h"
 #include "partition/shard.h"
@@ -118,6 +119,18 @@ static bool redeliver_next(const struct cluster *cluster, struct roster_change *
     return setting_text_from(slice_from(own), &out_change->texts.redeliver);
 }
 
+static bool databases_next(const struct cluster *cluster, struct roster_change *out_change)
+{
+    uint32_t count = database_count_due(cluster);
+    if (count == 0 || !cluster_decides_here(cluster)) {
+        return false;
+    }
+    *out_change = (struct roster_change){ .change = MEMBER_SETTING,
+                                          .settings = { { SETTING_DATABASES, count } },
+                                          .settings_count = 1 };
+    return true;
+}
+
 /* FORCE is meant for the moves of its time, and not for a split that comes a year later. */
 static bool force_end_next(struct cluster *cluster, struct roster_change *out_change)
 {
@@ -149,7 +162,8 @@ void roster_step(struct cluster *cluster)
     roster_look(&cluster->roster, &cluster->members, facts, meta->term, now_ms);
     if ((roster_next(&cluster->roster, &cluster->members, facts,
                      cluster->config->replication_factor, now_ms, &change) ||
-         redeliver_next(cluster, &change) || force_end_next(cluster, &change)) &&
+         redeliver_next(cluster, &change) || databases_next(cluster, &change) ||
+         force_end_next(cluster, &change)) &&
         roster_propose(cluster, &change)) {
         note(cluster, &change);
     }

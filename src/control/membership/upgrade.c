@@ -7,6 +7,7 @@
 #include "base/version.h"
 #include "config/config.h"
 #include "control/cluster.h"
+#include "control/membership/database_count.h"
 #include "io/log.h"
 #include "network/peer/peers.h"
 #include "network/server/server.h"
@@ -35,9 +36,12 @@ static bool rise(struct cluster *cluster, uint8_t version)
     if (cluster->shard->timer_ms < cluster->upgrade.retry_ms) {
         return false;
     }
+    uint16_t databases = cluster->meta.databases;
     cluster->meta.cluster_version = version;
+    database_count_take_option(cluster);
     if (cluster->data_dir != NULL && meta_file_write(cluster) < 0) {
         cluster->meta.cluster_version = before;
+        cluster->meta.databases = databases;
         cluster->upgrade.retry_ms = cluster->shard->timer_ms + RETRY_MS;
         return false;
     }

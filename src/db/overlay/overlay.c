@@ -52,6 +52,7 @@ struct kv *overlay_give_trees(struct effects *effects)
     struct kv *trees = overlay->trees;
     for (uint32_t i = 0; i < overlay->partitions; i++) {
         kv_free(overlay->layers[i].kv);
+        database_counts_free(&overlay->layers[i].hidden);
     }
     effects_reclaim(effects);
     stale_unpin_all(&overlay->pins);
@@ -99,7 +100,8 @@ void overlay_release(struct effects *effects)
     }
     while (overlay->used_count > 0) {
         struct layer *layer = &overlay->layers[overlay->used[--overlay->used_count]];
-        *layer = (struct layer){ .kv = layer->kv };
+        layer->hidden.count = 0;
+        *layer = (struct layer){ .kv = layer->kv, .hidden = layer->hidden };
     }
     effects_reclaim(effects);
     stale_unpin_all(&overlay->pins);
@@ -349,7 +351,11 @@ static struct write_entry *write_entry_new(struct effects *effects, struct layer
     *(layer->last == 0 ? &layer->first : &write_entry_at(overlay, layer->last)->next) =
         overlay->count;
     layer->last = overlay->count;
-    layer->hidden[database] += stored != NULL;
+    if (LIKELY(database == 0)) {
+        layer->hidden_in_first += stored != NULL;
+    } else if (stored != NULL && database != DATABASE_CATALOG) {
+        database_counts_at(&layer->hidden, database)->keys++;
+    }
     if (is_origin) {
         layer_count_gone(effects, key.partition, kv_entry_data_bytes(stored));
     }

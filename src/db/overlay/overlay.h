@@ -25,6 +25,7 @@
 
 #include "base/arena.h"
 #include "base/database_prefix.h"
+#include "base/database_set.h"
 #include "db/db.h"
 #include "db/effect.h"
 
@@ -67,16 +68,16 @@ struct layer {
     uint64_t data_bytes;
     /* The size of the partition's stored entries that the uncommitted writes replace or remove. */
     uint64_t gone_bytes;
-    /* A bit mask of the databases that the command has emptied. */
-    uint32_t cleared;
+    /* The databases that the command has emptied, in the overlay's arena, or NULL if none. */
+    struct database_set *cleared;
+    /* The number of the partition's stored keys that uncommitted writes replace or delete: in
+     * database 0, and in each of the others.  The table is owned by this struct. */
+    uint32_t hidden_in_first;
+    struct database_counts hidden;
     bool is_used;
-    /* For each database, the number of the partition's stored keys that uncommitted writes replace
-     * or delete. */
-    uint32_t hidden[DATABASE_CATALOG + 1];
 };
 
 enum {
-    ALL_DATABASES = (1 << DATABASES) - 1,
     /* If a command has changed more keys than this, the tables for its uncommitted writes are freed
      * after use, instead of being kept for the next command. */
     OVERLAY_WRITE_ENTRIES_KEPT = 4096,
@@ -126,7 +127,7 @@ static inline const struct layer *layer_look(const struct effects *effects, uint
 
 static inline bool layer_is_cleared(const struct layer *layer, uint32_t database)
 {
-    return (layer->cleared >> database & 1) != 0;
+    return UNLIKELY(layer->cleared != NULL) && database_set_has(layer->cleared, database);
 }
 
 /* Returns the write-set entry at index `place` - 1, or NULL if `place` is 0.  The pointer is valid

@@ -48,8 +48,9 @@ uint64_t effects_count(struct effects *effects, uint32_t partition, uint32_t dat
     if (layer == NULL) {
         return stored;
     }
-    return own_count(layer, database) +
-           (layer_is_cleared(layer, database) ? 0 : stored - layer->hidden[database]);
+    uint64_t hidden =
+        database == 0 ? layer->hidden_in_first : database_counts_get(&layer->hidden, database).keys;
+    return own_count(layer, database) + (layer_is_cleared(layer, database) ? 0 : stored - hidden);
 }
 
 /* Returns true if uncommitted writes (the overlay) hide this stored entry, because they have
@@ -156,7 +157,7 @@ const struct kv_entry *effects_random(struct effects *effects, uint32_t partitio
 
 /* ── changing ────────────────────────────────────────────────────────────────────────────────── */
 
-static void clear(struct effects *effects, uint32_t partition, uint32_t databases)
+static void clear(struct effects *effects, uint32_t partition, const struct database_set *databases)
 {
     if (!reach_all_of(effects, partition)) {
         return;
@@ -164,18 +165,19 @@ static void clear(struct effects *effects, uint32_t partition, uint32_t database
     (void)remote_need_partition(effects, partition, /* database= */ 0, /* needs_names= */ false);
     struct layer *layer = layer_use(effects, partition);
     struct overlay *overlay = effects->overlay;
-    layer->cleared |= databases;
-    for (uint32_t database = 0; database < DATABASES; database++) {
-        if ((databases >> database & 1) != 0 &&
-            kv_database(effects->keyspace->partitions[partition], database).keys > 0) {
-            /* Sizes are not tracked for each database, so all data of the partition is counted as
-             * removed. */
-            layer_count_gone(effects, partition, UINT64_MAX);
-        }
+    if (layer->cleared == NULL) {
+        layer->cleared = arena_alloc(&overlay->arena, sizeof(*layer->cleared));
+        database_set_clear(layer->cleared);
+    }
+    database_set_add_all(layer->cleared, databases);
+    if (kv_has_keys_in(effects->keyspace->partitions[partition], databases)) {
+        /* Sizes are not tracked for each database, so all data of the partition is counted as
+         * removed. */
+        layer_count_gone(effects, partition, UINT64_MAX);
     }
     for (struct write_entry *write_entry = write_entry_at(overlay, layer->first);
          write_entry != NULL; write_entry = write_entry_at(overlay, write_entry->next)) {
-        if ((databases >> database_of(write_entry->key) & 1) != 0) {
+        if (database_set_has(databases, database_of(write_entry->key))) {
             write_entry_delete(overlay, write_entry);
             write_entry->writer = (struct writer){ 0 };
         }
@@ -184,13 +186,17 @@ static void clear(struct effects *effects, uint32_t partition, uint32_t database
 
 void effects_clear(struct effects *effects, uint32_t partition)
 {
-    clear(effects, partition, ALL_DATABASES);
+    struct database_set all;
+    database_set_fill(&all);
+    clear(effects, partition, &all);
 }
 
 void effects_clear_database(struct effects *effects, uint32_t database)
 {
+    struct database_set only = { 0 };
+    database_set_add(&only, database);
     for (uint32_t partition = 0; partition < effects->keyspace->count; partition++) {
-        clear(effects, partition, UINT32_C(1) << database);
+        clear(effects, partition, &only);
     }
 }
 
@@ -238,7 +244,9 @@ static bool swap_take(void *context, const struct kv_entry *entry)
 
 void effects_swap_databases(struct effects *effects, uint32_t one, uint32_t other, uint64_t now_ms)
 {
-    uint32_t both = UINT32_C(1) << one | UINT32_C(1) << other;
+    struct database_set both = { 0 };
+    database_set_add(&both, one);
+    database_set_add(&both, other);
     struct swapping swapping = { .effects = effects };
     char *room = mem_alloc(KEY_FORM_BYTES_MAX);
     for (uint32_t p = 0; p < effects->keyspace->count && !effects->is_too_large; p++) {
@@ -253,7 +261,7 @@ void effects_swap_databases(struct effects *effects, uint32_t one, uint32_t othe
         swapping.count = swapping.bytes = 0;
         walk_live(effects, p, one, now_ms, swap_take, &swapping);
         walk_live(effects, p, other, now_ms, swap_take, &swapping);
-        clear(effects, p, both);
+        clear(effects, p, &both);
         for (size_t i = 0; i < swapping.count; i++) {
             struct kv_entry *entry = swapping.keys[i].entry;
             struct slice from = kv_entry_key(entry);

@@ -367,35 +367,27 @@ static void log_takes(struct logging *logging, const struct layer *layer)
     }
 }
 
-/* Returns true if the request's uncommitted writes have emptied this database, and doing so may
- * remove keys from the partition. */
-static bool clears_database(const struct effects *effects, const struct layer *layer,
-                            const struct kv *kv, uint32_t database)
+/* Returns true if emptying databases may remove anything from the partition.  `has_keys` says
+ * whether this copy of it has keys in them. */
+static bool may_remove(const struct effects *effects, const struct kv *kv, bool has_keys)
 {
-    return layer_is_cleared(layer, database) &&
-           (effects->remote != NULL || kv_database(kv, database).keys > 0 ||
-            kv_unsettled_count(kv) > 0);
+    return effects->remote != NULL || has_keys || kv_unsettled_count(kv) > 0;
 }
 
 static bool clears_keys(const struct effects *effects, const struct layer *layer,
                         const struct kv *kv)
 {
-    for (uint32_t database = 0; layer->cleared >> database != 0; database++) {
-        if (clears_database(effects, layer, kv, database)) {
-            return true;
-        }
-    }
-    return false;
+    return layer->cleared != NULL && may_remove(effects, kv, kv_has_keys_in(kv, layer->cleared));
 }
 
 static void log_clears(struct logging *logging, const struct layer *layer, const struct kv *kv)
 {
-    if (layer->cleared == ALL_DATABASES) {
+    if (database_set_is_full(layer->cleared)) {
         effect_append_clear(logging->body);
         return;
     }
-    for (uint32_t database = 0; database < DATABASES; database++) {
-        if (clears_database(logging->effects, layer, kv, database)) {
+    for (uint32_t database = 0; database_set_next(layer->cleared, &database); database++) {
+        if (may_remove(logging->effects, kv, kv_database(kv, database).keys > 0)) {
             effect_append_clear_database(logging->body, kv, database, /* part= */ 0, /* bits= */ 0);
         }
     }

@@ -70,4 +70,5 @@ struct parse_limits {
     uint32_t bytes_max;     /* of a whole request */
     uint32_t arg_bytes_max; /* PARSE_ARG_BYTES_LEAST or more */
     bool may_skip; /* what is larger is skipped, and answered with an error; else it is the end */
+    uint32_t databases; /* that the field "db" of a JSON request may name */
 };

@@ -13,7 +13,6 @@
 
 #include "base/assert.h"
 #include "base/buffer.h"
-#include "base/database_prefix.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/text.h"
@@ -315,8 +314,9 @@ static bool decode_db(struct json_decoding *decoding, const json_t *db)
 {
     int64_t number = 0;
     if (!json_is_real(db) || !text_to_i64(number_text(decoding, db), &number) || number < 0 ||
-        number >= DATABASES) {
-        return json_fail(decoding->parser, "\"db\" must be an integer from 0 to %d", DATABASES - 1);
+        number >= decoding->limits->databases) {
+        return json_fail(decoding->parser, "\"db\" must be an integer from 0 to %u",
+                         decoding->limits->databases - 1);
     }
     decoding->request->in_database = (uint32_t)number + 1;
     return true;

@@ -22,6 +22,7 @@ enum {
 };
 
 static const struct parse_limits limits_noauth = {
+    .databases = DATABASES_MAX,
     .args_max = REQUEST_NOAUTH_ARGS_MAX,
     .bytes_max = REQUEST_NOAUTH_BYTES_MAX,
     .arg_bytes_max = REQUEST_NOAUTH_BYTES_MAX,

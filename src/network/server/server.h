@@ -101,6 +101,8 @@ void server_free(struct server *server);
 void server_limit_arguments(struct server *server, uint64_t bytes, uint64_t request_bytes);
 /* Sets the most arguments of a request, which is REQUEST_ARGS_0_7_MAX at first. */
 void server_limit_argument_count(struct server *server, uint32_t count);
+/* Sets the number of databases that a JSON request may name. */
+void server_limit_databases(struct server *server, uint32_t databases);
 /* The ports for clients.  A connection remembers which one it came by. */
 enum port_kind {
     PORT_PLAIN,
@@ -398,7 +400,7 @@ struct conn_login {
  * (answer/failed_exec_client_rollback.h). */
 struct conn_settings {
     enum consistency consistency; /* CONSISTENCY command; DEFAULT: the node's */
-    uint8_t database;             /* SELECT */
+    uint16_t database;            /* SELECT */
     bool no_evict, no_touch, read_only;
     struct buffer name, lib_name, lib_version; /* owned */
 };

@@ -28,7 +28,7 @@ struct transaction {
     /* True if one of the queued commands is a pop. */
     bool has_pop;
     /* The database number that applies to the next queued command. */
-    uint8_t database;
+    uint16_t database;
     /* The number of commands queued since MULTI. */
     uint32_t calls;
     /* The number of watched keys. */

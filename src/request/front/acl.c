@@ -33,15 +33,15 @@ bool acl_plainly_admits(const struct dispatch *dispatch, const struct request *r
 }
 
 /* Returns false if the request names a database other than its connection's, and the user may not
- * SELECT that database. */
+ * SELECT that database.  The denial may point into `digits`. */
 static bool database_is_allowed(const struct acl *acl, const struct acl_user *user,
-                                const struct request *request, struct acl_denial *out_denial)
+                                const struct request *request, char digits[TEXT_I64_BYTES_MAX],
+                                struct acl_denial *out_denial)
 {
     if (request->in_database == 0 || request->in_database - 1 == conn_database(request->conn) ||
         (request->command->flags & COMMAND_NOAUTH) != 0) {
         return true;
     }
-    char digits[TEXT_I64_BYTES_MAX];
     struct slice argv[] = { slice_from("select"),
                             slice_make(digits, text_from_u64(request->in_database - 1, digits)) };
     struct call call = { .command = command_at(COMMAND_ID_select), .argc = 2, .argv = argv };
@@ -57,10 +57,11 @@ bool acl_admits(struct dispatch *dispatch, struct request *request)
                          .argv = request->argv };
     const struct acl_user *user = acl_user_of(acl, info);
     struct acl_denial denial;
+    char digits[TEXT_I64_BYTES_MAX];
     /* An unknown subcommand needs no permission, because it only replies with an error. */
     if (call.command->run != subcommand_command &&
         !(acl_allows(&acl->table, user, &call, /* is_inner= */ false, &denial) &&
-          database_is_allowed(acl, user, request, &denial))) {
+          database_is_allowed(acl, user, request, digits, &denial))) {
         denial.is_in_transaction = transaction_is_open(info);
         multi_note_refused(request);
         if (call.command->id == COMMAND_ID_exec) {

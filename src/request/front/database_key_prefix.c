@@ -42,7 +42,7 @@ __attribute__((noinline)) static bool stays(const struct host *host, const struc
 
 static void mark_key(struct arena *arena, uint32_t database, struct slice *key)
 {
-    *key = database_key(arena_alloc(arena, key->size + DATABASE_MARK_BYTES), database, *key);
+    *key = database_key(arena_alloc(arena, key->size + DATABASE_PREFIX_BYTES_MAX), database, *key);
 }
 
 /* Appends the extra argument that tells a script or a whole-keyspace command its database
@@ -55,18 +55,17 @@ static uint32_t add_scope(struct arena *arena, const struct command *command, ui
         (caller_size == 0 && !database_must_mark(database, argv[argc - 1]))) {
         return argc;
     }
-    char *mark = arena_alloc(arena, DATABASE_MARK_BYTES + caller_size);
+    char *mark = arena_alloc(arena, DATABASE_PREFIX_BYTES_MAX + caller_size);
     memcpy(database_mark(mark, database), caller.data, caller_size);
-    argv[argc] = slice_make(mark, DATABASE_MARK_BYTES + caller_size);
+    argv[argc] = slice_make(mark, database_prefix_size(database) + caller_size);
     return argc + 1;
 }
 
-bool database_selected(const struct command *command, uint32_t argc, const struct slice *argv,
-                       uint32_t *out_database)
+bool database_selected(const struct call *call, uint32_t databases, uint32_t *out_database)
 {
     int64_t number = 0;
-    if (command == NULL || command->id != COMMAND_ID_select || argc != 2 ||
-        !text_to_i64(argv[1], &number) || number < 0 || number >= DATABASES) {
+    if (call->command == NULL || call->command->id != COMMAND_ID_select || call->argc != 2 ||
+        !text_to_i64(call->argv[1], &number) || number < 0 || number >= databases) {
         return false;
     }
     *out_database = (uint32_t)number;
@@ -75,9 +74,11 @@ bool database_selected(const struct command *command, uint32_t argc, const struc
 
 /* Adds the database number to the keys of all commands in an EXEC.  A malformed EXEC is left
  * unchanged, and is refused later. */
-__attribute__((noinline)) static void enter_calls(struct arena *arena, struct request *request,
-                                                  uint32_t database, struct slice caller)
+__attribute__((noinline)) static void enter_calls(struct dispatch *dispatch,
+                                                  struct request *request, uint32_t database,
+                                                  struct slice caller)
 {
+    struct arena *arena = &dispatch->front->names;
     struct slice *argv = arena_alloc(arena, 2 * request->argc * sizeof(*argv));
     uint32_t argc = 1;
     uint32_t at = 1;
@@ -100,7 +101,7 @@ __attribute__((noinline)) static void enter_calls(struct arena *arena, struct re
             *count = slice_make(text, text_from_u64(size, text));
         }
         argc += size;
-        (void)database_selected(call.command, call.argc, call.argv, &database);
+        (void)database_selected(&call, dispatch->shard->keyspace.databases, &database);
     }
     if (at == request->argc) {
         request->argc = argc;
@@ -144,7 +145,7 @@ void database_enter(struct dispatch *dispatch, struct request *request)
                                      &dispatch->front->names);
     }
     if (request->command->id == COMMAND_ID_exec) {
-        enter_calls(&dispatch->front->names, request, database, caller);
+        enter_calls(dispatch, request, database, caller);
     } else {
         enter_one(&dispatch->front->names, request, database, caller);
     }

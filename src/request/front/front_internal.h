@@ -100,9 +100,8 @@ void catalog_free(struct dispatch *dispatch);
 /* Rewrites the keys of a new request to carry their database number (base/database_prefix.h).  A
  * command on all keys gets the database as an extra argument (command_scope). */
 void database_enter(struct dispatch *dispatch, struct request *request);
-/* Returns true if the command is a valid SELECT, and stores the selected database. */
-bool database_selected(const struct command *command, uint32_t argc, const struct slice *argv,
-                       uint32_t *out_database);
+/* Returns true if the call is a SELECT of a number below `databases`, and stores that number. */
+bool database_selected(const struct call *call, uint32_t databases, uint32_t *out_database);
 
 /* ── multi_exec.c ────────────────────────────────────────────────────────────────────────────── */
 

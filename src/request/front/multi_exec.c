@@ -110,6 +110,26 @@ static bool keep_call(struct shard *shard, struct transaction *transaction,
     return fits;
 }
 
+/* Follows a SELECT that is being queued.  If its database does not exist yet, the keys behind it
+ * stay where they are.  So it gets a number that fails even if the count rises before EXEC. */
+static void follow_select(const struct dispatch *dispatch, struct transaction *transaction,
+                          struct request *request)
+{
+    static const struct slice failing[] = { { "select", 6 }, { "-1", 2 } };
+    struct call call = { .command = request->command,
+                         .argc = request->argc,
+                         .argv = request->argv };
+    uint32_t database = 0;
+    if (!database_selected(&call, DATABASES_MAX, &database)) {
+        return;
+    }
+    if (database < dispatch->shard->keyspace.databases) {
+        transaction->database = (uint16_t)database;
+    } else {
+        request->argv = failing;
+    }
+}
+
 static void queue(struct dispatch *dispatch, struct request *request)
 {
     struct transaction *transaction = conn_info(request->conn)->transaction;
@@ -129,6 +149,9 @@ static void queue(struct dispatch *dispatch, struct request *request)
         transaction->is_broken = true;
         return;
     }
+    if (trouble == NULL) {
+        follow_select(dispatch, transaction, request);
+    }
     if (trouble == NULL && !transaction->is_broken &&
         !keep_call(dispatch->shard, transaction, request)) {
         trouble = calls_too_large;
@@ -139,9 +162,6 @@ static void queue(struct dispatch *dispatch, struct request *request)
         request_reject(dispatch, request, trouble);
         return;
     }
-    uint32_t database = transaction->database;
-    (void)database_selected(request->command, request->argc, request->argv, &database);
-    transaction->database = (uint8_t)database;
     struct reply *reply = request_reply_begin(dispatch, request);
     reply_status(reply, "QUEUED");
     request_reply_end(dispatch, request, reply);
@@ -260,11 +280,34 @@ static void exec_send(struct dispatch *dispatch, struct request *whole, const st
     }
 }
 
+/* Returns true if the transaction is a standby's batch, and selects a database of which this node
+ * has not heard yet.  The keys behind that SELECT would go to the wrong database. */
+static bool outruns_databases(const struct dispatch *dispatch, uint32_t argc,
+                              const struct slice *argv)
+{
+    struct call call;
+    uint32_t at = 1;
+    if (argc < 3 || !slice_equal_nocase(argv[2], "standby")) {
+        return false;
+    }
+    for (uint32_t database = 0; calls_next(argc, argv, &at, &call);) {
+        if (database_selected(&call, DATABASES_MAX, &database) &&
+            database >= dispatch->shard->keyspace.databases) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Assembles a transaction into one EXEC request and runs it.  `argv` holds the transaction's
  * commands, encoded as arguments of EXEC. */
 static void exec_run(struct dispatch *dispatch, struct request *request, uint32_t argc,
                      const struct slice *argv)
 {
+    if (UNLIKELY(outruns_databases(dispatch, argc, argv))) {
+        request_reject(dispatch, request, "TRYAGAIN this node does not have that database yet");
+        return;
+    }
     struct exec exec = { .selecting = NULL };
     words_begin(&exec.words, &dispatch->arena, request->command->name);
     struct call call;

@@ -38,7 +38,7 @@ enum {
     STEPS_MAX = 32,
     /* FLUSHDB takes at most 2^BITS_MAX steps, of one log entry each, for a partition. */
     BITS_MAX = 10,
-    SCOPE_BYTES_MAX = DATABASE_MARK_BYTES + 24,
+    SCOPE_BYTES_MAX = DATABASE_PREFIX_BYTES_MAX + 24,
 };
 
 enum flush_phase {
@@ -61,6 +61,8 @@ struct flushing {
     struct answer_taker taker;
     enum flush_phase phase;
     uint32_t database, counted;
+    /* The number of databases when the flush began. */
+    uint32_t databases;
     /* The number of keys counted so far. */
     uint64_t keys;
     /* The error reply in RESP3, in the phase FLUSH_FAILED. */
@@ -98,7 +100,7 @@ static void count_take(struct answer_taker *taker, struct slice resp)
     }
     bool is_own = flushing->counted == flushing->database;
     flushing->keys += (uint64_t)keys;
-    flushing->counted = (flushing->counted + 1) % DATABASES;
+    flushing->counted = (flushing->counted + 1) % flushing->databases;
     if (!is_own && keys > 0) {
         flushing->phase = FLUSH_IN_STEPS;
     } else if (flushing->keys <= thresholds.atomic_flush_keys ||
@@ -111,10 +113,10 @@ static void count_take(struct answer_taker *taker, struct slice resp)
 
 /* Appends the database to a one-word command as its last argument.  Returns the argument count,
  * which is 1 for database 0. */
-static uint32_t scope_add(struct slice argv[2], char mark[DATABASE_MARK_BYTES], uint32_t database)
+static uint32_t scope_add(struct slice argv[2], char mark[DATABASE_PREFIX_BYTES_MAX],
+                          uint32_t database)
 {
-    (void)database_mark(mark, database);
-    argv[1] = slice_make(mark, DATABASE_MARK_BYTES);
+    argv[1] = database_prefix(mark, database);
     return database == 0 ? 1 : 2;
 }
 
@@ -125,7 +127,7 @@ static bool may_count(const struct dispatch *dispatch)
 
 static void count_ask(struct dispatch *dispatch, struct flushing *flushing)
 {
-    char mark[DATABASE_MARK_BYTES];
+    char mark[DATABASE_PREFIX_BYTES_MAX];
     struct slice argv[2] = { slice_from("dbsize") };
     struct request request = {
         .conn = flushing->whole.conn,
@@ -146,7 +148,7 @@ static void count_ask(struct dispatch *dispatch, struct flushing *flushing)
  * cannot run as a transaction across them. */
 static bool flush_at_once(struct dispatch *dispatch, const struct flushing *flushing)
 {
-    char mark[DATABASE_MARK_BYTES];
+    char mark[DATABASE_PREFIX_BYTES_MAX];
     struct slice argv[2] = { slice_from("flushdb") };
     struct request whole = flushing->whole;
     whole.argc = scope_add(argv, mark, flushing->database);
@@ -182,10 +184,10 @@ static void ask_next(struct dispatch *dispatch, struct flushing *flushing)
     char scope[SCOPE_BYTES_MAX];
     char *text = database_mark(scope, flushing->database);
     int size = flushing->bits == 0 ? 0
-                                   : snprintf(text, sizeof(scope) - DATABASE_MARK_BYTES, "%u/%u",
-                                              part_at, 1u << flushing->bits);
+                                   : snprintf(text, sizeof(scope) - DATABASE_PREFIX_BYTES_MAX,
+                                              "%u/%u", part_at, 1u << flushing->bits);
     struct slice argv[] = { slice_from("flushdb"),
-                            slice_make(scope, DATABASE_MARK_BYTES + (size_t)size) };
+                            slice_make(scope, (size_t)(text + size - scope)) };
     struct request part = flushing->whole;
     part.argv = argv;
     part.argc = ARRAY_COUNT(argv);
@@ -279,6 +281,7 @@ static bool flush_takes(struct dispatch *dispatch, const struct request *whole)
         .phase = may_be_atomic && !is_known ? FLUSH_TO_COUNT : FLUSH_IN_STEPS,
         .database = database,
         .counted = database,
+        .databases = shard->keyspace.databases,
     };
     dispatch->flushings = flushing;
     conn_await_answers(whole->conn);

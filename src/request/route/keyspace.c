@@ -106,7 +106,7 @@ void route_keys_in_slot(struct dispatch *dispatch, struct request *request, uint
     struct slot_filter filter = { .is_set = true,
                                   .slot = slot,
                                   .wanted = acl != NULL ? UINT64_MAX : wanted };
-    char room[SLOT_FILTER_BYTES];
+    char room[SLOT_FILTER_ROOM];
     struct slice scope = slot_filter_write(filter, info->settings.database, room);
     const struct slice dbsize[] = { slice_from("dbsize"), scope };
     const struct slice keys[] = { slice_from("keys"), slice_from("*"), scope };

@@ -178,7 +178,7 @@ static bool parse_inkeys(struct reader *reader)
     for (reader->key_count = 0; list.left > 0;) {
         struct slice key = search_args_next(&list);
         if (database_must_mark(0, key)) {
-            key = database_key(allocate(reader, DATABASE_MARK_BYTES + key.size), 0, key);
+            key = database_key(allocate(reader, DATABASE_PREFIX_BYTES_MAX + key.size), 0, key);
         }
         reader->keys[reader->key_count++] = key;
     }

@@ -107,12 +107,12 @@ void acl_follow_options(struct host *host)
 bool acl_shows_key(const struct acl *acl, const struct conn_info *info, struct slice key)
 {
     return !info->login.is_checked ||
-           acl_may_read(acl_user_of(acl, info), database_bare(key), 1u << database_of(key));
+           acl_may_read(acl_user_of(acl, info), database_bare(key), database_of(key));
 }
 
 bool acl_shows_name(const struct acl *acl, const struct conn_info *info, struct slice name)
 {
-    return !info->login.is_checked || acl_may_read(acl_user_of(acl, info), name, ACL_ALL_DATABASES);
+    return !info->login.is_checked || acl_may_read(acl_user_of(acl, info), name, ACL_ANY_DATABASE);
 }
 
 bool acl_shows_all_keys(const struct acl *acl, const struct conn_info *info)
@@ -193,6 +193,24 @@ void acl_adopt(struct host *host, struct acl_users *users)
         }
     }
     acl_users_free(&before);
+}
+
+void acl_follow_databases(struct host *host)
+{
+    struct acl *acl = host->acl;
+    if (acl->table.databases == host->keyspace->databases) {
+        return;
+    }
+    acl->table.databases = host->keyspace->databases;
+    struct conn *next = NULL;
+    for (struct conn *conn = server_next_conn(host->server, NULL); conn != NULL; conn = next) {
+        next = server_next_conn(host->server, conn);
+        const struct conn_info *info = conn_info(conn);
+        if (info->stream_command != NULL &&
+            !may_send(acl, acl_user_of(acl, info), info->stream_command, slice_from(""))) {
+            conn_kill(conn);
+        }
+    }
 }
 
 /* ── logging in ──────────────────────────────────────────────────────────────────────────────── */

@@ -51,6 +51,9 @@ struct acl_reading acl_reading_of(const struct acl *acl, bool is_stored);
  * whose user was deleted, or has lost the right to the connection's subscriptions, monitoring or
  * tracking. */
 void acl_adopt(struct host *host, struct acl_users *users);
+/* Takes over the keyspace's count of databases.  It ends the streams of changes whose users were
+ * allowed all databases so far, but not the new ones. */
+void acl_follow_databases(struct host *host);
 /* Tells the server how to authenticate and check new connections.  Call it after `requirepass` has
  * changed. */
 void acl_follow_options(struct host *host);

@@ -82,11 +82,18 @@ static bool may_read_all(const struct acl_selector *selector)
     return false;
 }
 
-bool acl_may_read(const struct acl_user *user, struct slice key, uint32_t databases)
+static bool has_database(const struct acl_selector *selector, uint32_t database)
+{
+    return selector->databases == NULL ||
+           (database == ACL_ANY_DATABASE ? !database_set_is_empty(selector->databases)
+                                         : database_set_has(selector->databases, database));
+}
+
+bool acl_may_read(const struct acl_user *user, struct slice key, uint32_t database)
 {
     for (uint32_t i = 0; i < user->selectors_count; i++) {
         const struct acl_selector *selector = &user->selectors[i];
-        if ((selector->databases & databases) != 0 &&
+        if (has_database(selector, database) &&
             (selector->all_keys || key_is_allowed(selector, key, ACL_KEY_READ))) {
             return true;
         }
@@ -114,7 +121,7 @@ bool acl_allows_prefixes(const struct acl_user *user, const struct call *call,
     for (uint32_t i = 0; i < user->selectors_count; i++) {
         const struct acl_selector *selector = &user->selectors[i];
         bool allows =
-            (selector->databases & 1) != 0 && command_is_allowed(selector, call->command, call);
+            has_database(selector, 0) && command_is_allowed(selector, call->command, call);
         for (uint32_t j = 0; allows && j < count; j++) {
             allows = prefix_is_allowed(selector, prefixes[j], needs);
         }
@@ -125,29 +132,36 @@ bool acl_allows_prefixes(const struct acl_user *user, const struct call *call,
     return false;
 }
 
-/* Returns true if, in each database of the bit mask, the user has read access through exactly this
- * pattern or through `allkeys`. */
-static bool has_read_pattern(const struct acl_user *user, struct slice text, uint32_t databases)
+/* Returns true if, in each of the databases, the user has read access through exactly this
+ * pattern or through `allkeys`.  NULL means all databases. */
+static bool has_read_pattern(const struct acl_user *user, struct slice text,
+                             const struct database_set *databases)
 {
+    struct database_set lacking;
+    database_set_fill(&lacking);
+    lacking = databases != NULL ? *databases : lacking;
     for (uint32_t i = 0; i < user->selectors_count; i++) {
         const struct acl_word *pattern = acl_words_find(&user->selectors[i].keys, text);
         if (user->selectors[i].all_keys ||
             (pattern != NULL && (pattern->number & ACL_KEY_READ) != 0)) {
-            databases &= ~user->selectors[i].databases;
+            if (user->selectors[i].databases == NULL) {
+                return true;
+            }
+            database_set_remove_all(&lacking, user->selectors[i].databases);
         }
     }
-    return databases == 0;
+    return database_set_is_empty(&lacking);
 }
 
 bool acl_may_read_all(const struct acl_user *user)
 {
-    return has_read_pattern(user, slice_from("*"), ACL_ALL_DATABASES);
+    return has_read_pattern(user, slice_from("*"), /* databases= */ NULL);
 }
 
 bool acl_reads_as_much(const struct acl_user *user, const struct acl_user *other)
 {
     for (uint32_t i = 0; i < other->selectors_count; i++) {
-        uint32_t databases = other->selectors[i].databases;
+        const struct database_set *databases = other->selectors[i].databases;
         if (has_read_pattern(user, slice_from("*"), databases)) {
             continue;
         }
@@ -182,27 +196,24 @@ static bool key_next(const struct call *call, bool is_inner, struct key_walk *wa
                           command_key_next(call->command, call->argc, call->argv, walk);
 }
 
-static bool has_database(const struct acl_selector *selector, uint32_t database)
-{
-    return (selector->databases >> database & 1) != 0;
-}
-
 /* Returns the first database number among the arguments that the selector does not allow, or NULL.
- * An invalid number is left for the command to refuse. */
-static const char *denied_argument(const struct acl_selector *selector, const struct call *call)
+ * An invalid number is left for the command to refuse.  Only SELECT is sure to be judged by this
+ * node's count of databases; the others may run on a node that knows a higher one. */
+static const struct slice *denied_argument(const struct acl_table *table,
+                                           const struct acl_selector *selector,
+                                           const struct call *call)
 {
-    static const char numbers[DATABASES][3] = { "0", "1", "2",  "3",  "4",  "5",  "6",  "7",
-                                                "8", "9", "10", "11", "12", "13", "14", "15" };
     uint32_t id = call->command->id;
+    uint32_t end = id == COMMAND_ID_select ? table->databases : DATABASES_MAX;
     uint32_t first = id == COMMAND_ID_select || id == COMMAND_ID_swapdb ? 1
                      : id == COMMAND_ID_move                            ? 2
                      : id == COMMAND_ID_copy                            ? 4
                                                                         : call->argc;
     for (uint32_t i = first; i < call->argc; i++) {
         int64_t number = 0;
-        if (text_to_i64(call->argv[i], &number) && number >= 0 && number < DATABASES &&
+        if (text_to_i64(call->argv[i], &number) && number >= 0 && number < end &&
             !has_database(selector, (uint32_t)number)) {
-            return numbers[number];
+            return &call->argv[i];
         }
     }
     return NULL;
@@ -219,7 +230,7 @@ static bool runs_in_allowed_database(const struct acl_table *table,
         id == COMMAND_ID_sync || id == COMMAND_ID_psync || id == COMMAND_ID_changes ||
         command_container(call->command)->id == COMMAND_ID_debug) {
         /* These commands reach all databases. */
-        return false;
+        return database_set_covers(selector->databases, table->databases);
     }
     if (id == COMMAND_ID_swapdb || (call->command->flags & COMMAND_PUBSUB) != 0) {
         return true;
@@ -236,7 +247,7 @@ static bool runs_in_allowed_database(const struct acl_table *table,
     }
     /* Commands such as FUNCTION LOAD do the same in every database, so any allowed database will
      * do. */
-    return selector->databases != 0 || !table->is_about_data[id];
+    return has_database(selector, ACL_ANY_DATABASE) || !table->is_about_data[id];
 }
 
 static bool channel_is_allowed(const struct acl_selector *selector, struct slice name,
@@ -276,12 +287,12 @@ static uint32_t selector_check(const struct acl_table *table, const struct acl_s
 {
     const struct command *command = call->command;
     const struct command *named = command_named(call);
-    if (UNLIKELY(selector->databases != ACL_ALL_DATABASES)) {
-        const char *argument = denied_argument(selector, call);
+    if (UNLIKELY(selector->databases != NULL)) {
+        const struct slice *argument = denied_argument(table, selector, call);
         if (argument != NULL || !runs_in_allowed_database(table, selector, call, is_inner)) {
             *out = (struct acl_denial){ .reason = ACL_DENIED_DATABASE,
-                                        .object = slice_from(argument != NULL ? argument
-                                                                              : named->full_name) };
+                                        .object = argument != NULL ? *argument
+                                                                   : slice_from(named->full_name) };
             return 0;
         }
     }
@@ -324,7 +335,7 @@ bool acl_allows_fast(const struct acl_table *table, const struct acl_user *user,
     if (!table->is_plain[id] || !acl_selector_allows(root, id)) {
         return false;
     }
-    if (UNLIKELY(root->databases != ACL_ALL_DATABASES) &&
+    if (UNLIKELY(root->databases != NULL) &&
         (id == COMMAND_ID_move || !has_database(root, database_of(argv[1])))) {
         return false;
     }

@@ -40,9 +40,10 @@ MUST_USE bool acl_allows(const struct acl_table *table, const struct acl_user *u
  * true if the request is allowed, and false if acl_allows has to decide. */
 bool acl_allows_fast(const struct acl_table *table, const struct acl_user *user,
                      const struct command *command, uint32_t argc, const struct slice *argv);
-/* Returns true if the user may read `key`, given without a database prefix, in at least one
- * database of the bit mask `databases`. */
-bool acl_may_read(const struct acl_user *user, struct slice key, uint32_t databases);
+/* Returns true if the user may read `key`, given without a database prefix, in `database`.  With
+ * ACL_ANY_DATABASE, one database is enough. */
+enum { ACL_ANY_DATABASE = UINT16_MAX };
+bool acl_may_read(const struct acl_user *user, struct slice key, uint32_t database);
 /* Returns true if a single selector allows the command, and grants the access `needs` to every key
  * of database 0 that begins with one of the prefixes.  Only patterns of the form "literal*"
  * count. */

@@ -41,6 +41,7 @@ static void rows_add(uint64_t rows[ACL_ROW_WORDS], const struct command *command
 void acl_table_init(struct acl_table *table)
 {
     memset(table, 0, sizeof(*table));
+    table->databases = DATABASES_MIN;
     for (uint32_t id = 0; id < ACL_ROWS; id++) {
         const struct command *command = command_at(id);
         struct command_view view = command_view_of(command);
@@ -156,8 +157,7 @@ static struct acl_selector *selector_add(struct acl_user *user, const struct acl
     size_t size = (user->selectors_count + 1) * sizeof(*user->selectors);
     user->selectors = mem_realloc(user->selectors, size);
     struct acl_selector *selector = &user->selectors[user->selectors_count++];
-    *selector = (struct acl_selector){ .all_channels = reading->has_all_channels,
-                                       .databases = ACL_ALL_DATABASES };
+    *selector = (struct acl_selector){ .all_channels = reading->has_all_channels };
     return selector;
 }
 
@@ -165,6 +165,7 @@ static void selectors_keep(struct acl_user *user, uint32_t count)
 {
     while (user->selectors_count > count) {
         struct acl_selector *selector = &user->selectors[--user->selectors_count];
+        mem_free(selector->databases);
         acl_words_clear(&selector->rules);
         acl_words_clear(&selector->first_args);
         acl_words_clear(&selector->keys);
@@ -357,11 +358,17 @@ static const char *apply_channel(struct acl_selector *selector, const struct acl
     return NULL;
 }
 
+static void databases_reset(struct acl_selector *selector, bool allows_all)
+{
+    mem_free(selector->databases);
+    selector->databases = allows_all ? NULL : mem_zalloc(sizeof(*selector->databases));
+}
+
 /* Replaces the selector's databases with the list of a rule such as "db=0,3".  As in Valkey, the
  * list may name databases that do not exist. */
 static const char *apply_databases(struct acl_selector *selector, struct slice list)
 {
-    selector->databases = 0;
+    databases_reset(selector, /* allows_all= */ false);
     for (size_t at = 0; at <= list.size; at++) {
         size_t start = at;
         while (at < list.size && list.data[at] != ',') {
@@ -374,7 +381,7 @@ static const char *apply_databases(struct acl_selector *selector, struct slice l
         if (number < 0 || number > INT32_MAX) {
             return "The provided database ID is out of range";
         }
-        selector->databases |= number < DATABASES ? 1u << number : 0;
+        database_set_add(selector->databases, (uint64_t)number);
     }
     return NULL;
 }
@@ -382,7 +389,7 @@ static const char *apply_databases(struct acl_selector *selector, struct slice l
 bool acl_user_limits_databases(const struct acl_user *user)
 {
     for (uint32_t i = 0; i < user->selectors_count; i++) {
-        if (user->selectors[i].databases != ACL_ALL_DATABASES) {
+        if (user->selectors[i].databases != NULL) {
             return true;
         }
     }
@@ -418,7 +425,7 @@ static const char *selector_apply(struct acl_selector *selector, const struct ac
         selector->all_channels = !slice_equal_nocase(rule, "resetchannels");
         acl_words_clear(&selector->channels);
     } else if (is_either(rule, "alldbs", "resetdbs")) {
-        selector->databases = slice_equal_nocase(rule, "alldbs") ? ACL_ALL_DATABASES : 0;
+        databases_reset(selector, slice_equal_nocase(rule, "alldbs"));
     } else if (rule.size >= 3 && slice_equal_nocase(slice_make(rule.data, 3), "db=")) {
         return apply_databases(selector, behind(rule, 3));
     } else if (is_either(rule, "allcommands", "+@all")) {
@@ -617,16 +624,14 @@ void acl_channels_write(const struct acl_selector *selector, struct buffer *out)
 
 void acl_databases_write(const struct acl_selector *selector, struct buffer *out)
 {
-    if (selector->databases == ACL_ALL_DATABASES) {
+    if (selector->databases == NULL) {
         buffer_append_text(out, "alldbs");
         return;
     }
     const char *before = "db=";
-    for (uint32_t database = 0; database < DATABASES; database++) {
-        if ((selector->databases >> database & 1) != 0) {
-            buffer_printf(out, "%s%u", before, database);
-            before = ",";
-        }
+    for (uint32_t database = 0; database_set_next(selector->databases, &database); database++) {
+        buffer_printf(out, "%s%u", before, database);
+        before = ",";
     }
 }
 
@@ -638,9 +643,9 @@ static void selector_write(const struct acl_selector *selector, struct buffer *o
         buffer_append_text(out, selector->channels.count > 0 ? "resetchannels " : "resetchannels");
     }
     acl_channels_write(selector, out);
-    if (selector->databases != ACL_ALL_DATABASES) {
+    if (selector->databases != NULL) {
         /* Databases are written only if they are limited, because Redis cannot read `alldbs`. */
-        buffer_append_text(out, selector->databases == 0 ? " resetdbs" : " ");
+        buffer_append_text(out, database_set_is_empty(selector->databases) ? " resetdbs" : " ");
         acl_databases_write(selector, out);
     }
     buffer_append_byte(out, ' ');

@@ -11,13 +11,13 @@
 
 #include "base/buffer.h"
 #include "base/database_prefix.h"
+#include "base/database_set.h"
 #include "base/endian.h"
 #include "base/sha256.h"
 #include "services/table.h"
 
 enum { ACL_ROWS = COMMANDS_COUNT + SUBCOMMANDS_COUNT, ACL_HASH_DIGITS = 2 * SHA256_BYTES };
 enum { ACL_ROW_WORDS = (ACL_ROWS + 63) / 64, ACL_CATEGORIES_MAX = 32 };
-enum { ACL_ALL_DATABASES = (1 << DATABASES) - 1 };
 enum { ACL_KEY_READ = 1, ACL_KEY_WRITE = 2, ACL_KEY_BOTH = ACL_KEY_READ | ACL_KEY_WRITE };
 /* The value of acl_word.number for a password that was set by an ACL rule, not by an option
  * (default_user_passwords.h). */
@@ -35,6 +35,8 @@ struct acl_table {
     uint8_t first_key[ACL_ROWS], other_keys[ACL_ROWS];
     /* True for each command whose only key is its first argument, and that touches no other key. */
     bool is_plain[ACL_ROWS];
+    /* The number of databases that exist.  It rises with the cluster's (acl_follow_databases). */
+    uint32_t databases;
 };
 void acl_table_init(struct acl_table *table);
 
@@ -67,8 +69,8 @@ struct acl_selector {
     /* True if `rules` apply on top of +@all, and false if they apply on top of -@all. */
     bool from_all;
     bool all_keys, all_channels;
-    /* A bit mask of the allowed databases. */
-    uint32_t databases;
+    /* The allowed databases, owned by this struct, or NULL if all are allowed. */
+    struct database_set *databases;
     struct acl_words rules, first_args, keys, channels;
 };
 
@@ -162,5 +164,5 @@ static inline bool acl_user_is_unrestricted(const struct acl_user *user)
 {
     const struct acl_selector *root = &user->selectors[0];
     return root->from_all && root->rules.count == 0 && root->all_keys && root->all_channels &&
-           root->databases == ACL_ALL_DATABASES;
+           root->databases == NULL;
 }

@@ -91,15 +91,17 @@ static bool letters_parse(struct command_ctx *ctx, enum client_field field, bool
     return true;
 }
 
-static bool number_parse(struct reply *reply, enum client_field field, bool is_negated,
+static bool number_parse(struct command_ctx *ctx, enum client_field field, bool is_negated,
                          struct client_condition *condition)
 {
+    struct reply *reply = ctx->reply;
     bool is_database = field == CLIENT_BY_DB;
     const char *name = !is_database ? field_names[field] : is_negated ? "NOT-DB" : "DB";
     if (!text_to_i64(condition->text, &condition->number)) {
         reply_errorf(reply, "ERR %s is not an integer or out of range", name);
-    } else if (is_database && (condition->number < 0 || condition->number >= DATABASES)) {
-        reply_errorf(reply, "ERR %s number should be between 0 and %d", name, DATABASES - 1);
+    } else if (is_database && !command_has_database(ctx, condition->number)) {
+        reply_errorf(reply, "ERR %s number should be between 0 and %u", name,
+                     ctx->keyspace->databases - 1);
     } else if (!is_database && condition->number < 1) {
         reply_errorf(reply, "ERR %s should be greater than 0", name);
     } else {
@@ -122,7 +124,7 @@ static bool value_parse(struct command_ctx *ctx, uint32_t *at, enum client_field
         return letters_parse(ctx, field, is_negated, &condition->text);
     }
     if (field == CLIENT_BY_DB || field == CLIENT_BY_MAXAGE || field == CLIENT_BY_IDLE) {
-        return number_parse(ctx->reply, field, is_negated, condition);
+        return number_parse(ctx, field, is_negated, condition);
     }
     if (field == CLIENT_BY_USER &&
         acl_users_find(&ctx->host->acl->users, condition->text) == NULL) {

@@ -61,6 +61,8 @@ void config_get_command(struct command_ctx *ctx)
         value.size = 0;
         if (is_writable_replica(ctx, name)) {
             buffer_append_text(&value, "no");
+        } else if (strcmp(name, "databases") == 0) {
+            buffer_printf(&value, "%u", host->keyspace->databases);
         } else {
             host->options.get(host->options.config, match.option, &value);
         }
@@ -300,7 +302,15 @@ static bool config_set_check(struct command_ctx *ctx)
         struct slice name = ctx->argv[i];
         bool is_own =
             args_is(ctx, i, "redeliver") && !ctx->host->control->is_member(ctx->host->cluster);
-        if (!is_own && config_find(ctx->host->control->setting_name, name) != CONFIG_NONE) {
+        bool is_noop = args_is(ctx, i, "databases") && args_is(ctx, i + 1, "16") &&
+                       ctx->host->keyspace->databases == DATABASES_MIN;
+        if (args_is(ctx, i, "databases") && !is_noop) {
+            return args_refuse(ctx, "ERR CONFIG SET failed (possibly related to argument "
+                                    "'databases') - can't set immutable config; raise it with "
+                                    "CONFIG SET CLUSTER databases");
+        }
+        if (!is_own && !is_noop &&
+            config_find(ctx->host->control->setting_name, name) != CONFIG_NONE) {
             reply_errorf(ctx->reply,
                          "ERR CONFIG SET failed (possibly related to argument '%.*s') - can't set "
                          "immutable config; in a cluster, use CONFIG SET CLUSTER",

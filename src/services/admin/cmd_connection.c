@@ -100,11 +100,11 @@ void select_command(struct command_ctx *ctx)
     if (!args_i64(ctx, 1, &database)) {
         return;
     }
-    if (database < 0 || database >= DATABASES) {
+    if (!command_has_database(ctx, database)) {
         reply_error(ctx->reply, "ERR DB index is out of range");
         return;
     }
-    conn_info(ctx->conn)->settings.database = (uint8_t)database;
+    conn_info(ctx->conn)->settings.database = (uint16_t)database;
     reply_ok(ctx->reply);
 }
 

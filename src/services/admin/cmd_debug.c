@@ -39,7 +39,7 @@ static void run_in_database(struct command_ctx *ctx, uint32_t database)
     memcpy(argv, given, ctx->argc * sizeof(*argv));
     for (struct key_walk walk = { 0 };
          row != NULL && command_key_next(row, ctx->argc, given, &walk);) {
-        char *room = arena_alloc(&arena, given[walk.at].size + DATABASE_MARK_BYTES);
+        char *room = arena_alloc(&arena, given[walk.at].size + DATABASE_PREFIX_BYTES_MAX);
         argv[walk.at] = database_key(room, database, given[walk.at]);
     }
     ctx->argv = argv;

@@ -234,4 +234,11 @@ void admin_settings_set(struct command_ctx *ctx)
                  host->control->settings_set(host->cluster, ctx->argv + 3,
                                              ctx->argc - 3 - is_forced, is_forced, &error),
                  &error);
+    for (uint32_t i = 3; ctx->wait == COMMAND_WAIT_CLUSTER && i < ctx->argc; i += 2) {
+        if (args_is(ctx, i, "databases")) {
+            /* The client may select a new database on any node as soon as it has the reply. */
+            ctx->wait = COMMAND_WAIT_USERS;
+            ctx->wait_count = -1;
+        }
+    }
 }

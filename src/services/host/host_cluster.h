@@ -187,7 +187,8 @@ struct host_view {
      * census_awaits returns true if the connection has to wait for the counts, and census_add adds
      * one partition's counts to `sums`. */
     bool (*census_awaits)(struct cluster *cluster, struct conn *conn);
-    void (*census_add)(const struct cluster *cluster, uint32_t partition, struct kv_database *sums);
+    void (*census_add)(const struct cluster *cluster, uint32_t partition,
+                       struct database_counts *sums);
     /* Appends this node's reply to CLUSTER REPORT (safe_to_stop.h). */
     void (*report)(const struct cluster *cluster, struct buffer *out);
     /* These two list the points of the consistent-hash ring in order of position.  A standalone

@@ -33,22 +33,27 @@ struct propagator {
     const struct entry *entry;
     struct kv *kv;
     struct emitter emitter;
-    uint64_t flushed;
+    /* True if the log entry has added to `flushed`, which is outdated otherwise. */
+    bool has_flushed;
     /* The global count of failed checksums when the log entry began. */
     uint64_t seals_broken;
     /* True while the log entry has made only plain SETs, so that none of the later fields is in
      * use. */
     bool is_plain;
 
-    /* A bit mask of the databases for which the marker that the following DELs belong to a flush
-     * (emit_flush_mark) was already written. */
-    uint32_t marked;
+    /* True if `marked` is not empty. */
+    bool has_marked;
 
     /* True if the key `arriving_key` has a new value whose commands are yet to be written. */
     bool has_arriving;
     struct buffer arriving_key;
 
     struct kept_table libraries, indexes;
+
+    struct database_set flushed;
+    /* The databases for which the marker that the following DELs belong to a flush
+     * (emit_flush_mark) was already written. */
+    struct database_set marked;
 };
 
 static const struct kv_entry *stored(const struct propagator *propagator, struct slice key)
@@ -188,10 +193,10 @@ static void write_flushed_key(struct propagator *propagator, const struct key_ch
         !turn_to(propagator, key, entry)) {
         return;
     }
-    uint32_t bit = 1u << propagator->emitter.database;
-    if ((propagator->marked & bit) == 0 &&
+    if (!database_set_has(&propagator->marked, propagator->emitter.database) &&
         feature_is_on(propagator->entry->cluster_version, FEATURE_MARKED_FLUSHES)) {
-        propagator->marked |= bit;
+        database_set_add(&propagator->marked, propagator->emitter.database);
+        propagator->has_marked = true;
         emit_flush_mark(&propagator->emitter);
     }
     emit_delete(&propagator->emitter);
@@ -206,7 +211,13 @@ static void write_flush(struct propagator *propagator, const struct key_change *
         /* A log entry with a write set (effects) has its flushes first.  If commands came before
          * this flush, they could not be moved after it, so the output is marked incomplete. */
         propagator->emitter.is_lost |= propagator->emitter.count > 0;
-        propagator->flushed |= is_of_all ? PROPAGATE_ALL_DATABASES : UINT64_C(1) << flush->database;
+        if (is_of_all) {
+            database_set_fill(&propagator->flushed);
+        } else if (!propagator->has_flushed) {
+            database_set_clear(&propagator->flushed);
+        }
+        database_set_add(&propagator->flushed, flush->database);
+        propagator->has_flushed = true;
         return;
     }
     const struct kv_entry *entries[SCAN_STEP + KV_SCAN_SLACK];
@@ -454,7 +465,7 @@ void propagate_begin(struct propagator *propagator, const struct entry *entry, s
 {
     propagator->entry = entry;
     propagator->kv = propagator->keyspace->partitions[entry->group];
-    propagator->flushed = 0;
+    propagator->has_flushed = false;
     propagator->seals_broken = seals_broken;
     propagator->emitter.out = out;
     propagator->emitter.size_max = out->size + bytes_max;
@@ -468,7 +479,10 @@ static __attribute__((noinline)) void write_rest(struct propagator *propagator)
     struct emitter *emitter = &propagator->emitter;
     write_arrived(propagator);
     table_write(propagator, CATALOG_LIBRARIES, &propagator->libraries);
-    propagator->marked = 0;
+    if (UNLIKELY(propagator->has_marked)) {
+        database_set_clear(&propagator->marked);
+        propagator->has_marked = false;
+    }
     emit_select(emitter, 0);
     table_write(propagator, CATALOG_INDEXES, &propagator->indexes);
     emit_close(emitter);
@@ -483,7 +497,7 @@ struct propagated propagate_end(struct propagator *propagator)
     }
     return (struct propagated){
         .count = propagator->emitter.count,
-        .flushed = propagator->flushed,
+        .flushed = propagator->has_flushed ? &propagator->flushed : NULL,
         .is_lost = propagator->emitter.is_lost || seals_broken != propagator->seals_broken,
     };
 }

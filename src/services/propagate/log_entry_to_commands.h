@@ -27,19 +27,18 @@
 #pragma once
 
 #include "base/buffer.h"
+#include "base/database_set.h"
 #include "command/command.h"
 #include "storage/wal/entry.h"
 
 struct propagator;
 
-#define PROPAGATE_ALL_DATABASES UINT64_MAX
-
 struct propagated {
     /* The number of Redis commands that were written. */
     uint32_t count;
-    /* A bit mask of the databases that the commit empties in all partitions.  These flushes come
-     * before all the commands. */
-    uint64_t flushed;
+    /* The databases that the commit empties in all partitions, or NULL if none.  These flushes come
+     * before all the commands.  The set is valid until the next log entry is translated. */
+    const struct database_set *flushed;
     /* True if the commands are incomplete, because they would be too large or a value is
      * corrupt. */
     bool is_lost;

@@ -9,6 +9,7 @@
  * calls).
  */
 #include "base/assert.h"
+#include "base/mem.h"
 #include "base/memory_checksum.h"
 #include "base/text.h"
 #include "db/effect.h"
@@ -298,6 +299,8 @@ static void evaluate(struct command_ctx *ctx, struct evaluation *evaluation)
     if (UNLIKELY(engine->answer.capacity > ANSWER_KEPT_BYTES)) {
         buffer_free(&engine->answer);
     }
+    mem_free(run->flushed);
+    run->flushed = NULL;
 }
 
 void eval_command(struct command_ctx *ctx)

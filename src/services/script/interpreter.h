@@ -70,8 +70,8 @@ struct script_run {
     uint32_t audit_id;
     /* The number of the script's commands that were passed to the audit trail. */
     uint32_t audited;
-    /* A bit mask of the databases that the script has flushed. */
-    uint32_t flushed;
+    /* The databases that the script has flushed, owned by this struct, or NULL if none. */
+    struct database_set *flushed;
     /* The tracking client that has to be told which keys the script reads (push/client_tracking.h),
      * or an empty slice. */
     struct slice tracker;

@@ -9,6 +9,8 @@
  */
 #include "services/script/lua_redis_api.h"
 
+#include "base/database_set.h"
+#include "base/mem.h"
 #include "base/memory_checksum.h"
 #include "base/text.h"
 #include "db/effect.h"
@@ -243,7 +245,7 @@ static void run_select(struct script_run *run, struct command_ctx *inner)
     int64_t database = 0;
     if (!text_to_i64(inner->argv[1], &database)) {
         reply_error(inner->reply, "ERR value is not an integer or out of range");
-    } else if (database < 0 || database >= DATABASES) {
+    } else if (!command_has_database(run->ctx, database)) {
         reply_error(inner->reply, "ERR DB index is out of range");
     } else {
         run->database = (uint32_t)database;
@@ -402,6 +404,24 @@ static void count_call(const struct script_engine *engine, const struct command 
     }
 }
 
+/* Returns true if the command flushes a database that the script has not flushed before. */
+static bool note_flush(struct script_run *run, const struct command *command)
+{
+    if (command->id != COMMAND_ID_flushall && command->id != COMMAND_ID_flushdb) {
+        return false;
+    }
+    if (run->flushed == NULL) {
+        run->flushed = mem_zalloc(sizeof(*run->flushed));
+    }
+    struct database_set before = *run->flushed;
+    if (command->id == COMMAND_ID_flushall) {
+        database_set_fill(run->flushed);
+    } else {
+        database_set_add(run->flushed, run->database);
+    }
+    return memcmp(&before, run->flushed, sizeof(before)) != 0;
+}
+
 /* Writes the audit line for a script's flush.  A script may be executed several times, and each
  * execution does so, since any may be the one that commits.  The first flush of each database is
  * logged even beyond AUDIT_SCRIPT_CALLS_MAX, so that harmless calls cannot hide it. */
@@ -412,13 +432,9 @@ static void audit_write(const struct script_engine *engine, const struct call *c
         (call->command->flags & COMMAND_KEYSPACE) == 0) {
         return;
     }
-    uint32_t flushed = call->command->id == COMMAND_ID_flushall  ? ACL_ALL_DATABASES
-                       : call->command->id == COMMAND_ID_flushdb ? 1u << run->database
-                                                                 : 0;
-    if (run->audited >= AUDIT_SCRIPT_CALLS_MAX && (flushed & ~run->flushed) == 0) {
+    if (!note_flush(run, call->command) && run->audited >= AUDIT_SCRIPT_CALLS_MAX) {
         return;
     }
-    run->flushed |= flushed;
     struct audit_actor actor = {
         .user = run->user_name.size > 0 ? run->user_name : slice_from("default"),
         .address = run->address,

@@ -192,7 +192,7 @@ void lines_of_databases(struct reading *now, struct buffer *out)
 {
     struct command_ctx *ctx = now->ctx;
     const struct host *host = ctx->host;
-    struct kv_database sums[DATABASES] = { 0 };
+    struct database_counts sums = { 0 };
     bool counted[PARTITIONS_MAX];
     memset(counted, true, sizeof(counted));
     if (conn_port_kind(ctx->conn) == PORT_SLOTS) {
@@ -200,19 +200,18 @@ void lines_of_databases(struct reading *now, struct buffer *out)
     }
     for (uint32_t i = 0; i < host->keyspace->count; i++) {
         if (ctx->conn == NULL) {
-            kv_databases_add(host->keyspace->partitions[i], sums);
+            kv_databases_add(host->keyspace->partitions[i], &sums);
         } else if (counted[i]) {
-            host->view->census_add(host->cluster, i, sums);
+            host->view->census_add(host->cluster, i, &sums);
         }
     }
-    for (uint32_t i = 0; i < DATABASES; i++) {
-        struct kv_database one = sums[i];
-        if (one.keys == 0) {
-            continue;
-        }
+    for (uint32_t i = 0; i < sums.count; i++) {
+        struct kv_database one = sums.items[i].sum;
         uint64_t expire_ms =
             one.volatile_keys == 0 ? 0 : (uint64_t)(one.expire_ms_sum / one.volatile_keys);
-        buffer_printf(out, "db%u:keys=%" PRIu64 ",expires=%" PRIu64 ",avg_ttl=%" PRIu64 "\r\n", i,
-                      one.keys, one.volatile_keys, excess(expire_ms, now->ctx->now_ms));
+        buffer_printf(out, "db%u:keys=%" PRIu64 ",expires=%" PRIu64 ",avg_ttl=%" PRIu64 "\r\n",
+                      sums.items[i].database, one.keys, one.volatile_keys,
+                      excess(expire_ms, now->ctx->now_ms));
     }
+    database_counts_free(&sums);
 }

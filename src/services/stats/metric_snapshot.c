@@ -138,17 +138,13 @@ const struct reading_share *reading_share(struct reading *now)
         const struct keyspace *keyspace = now->host->keyspace;
         int32_t self_at = (int32_t)reading_members(now)->self_at;
         uint32_t width = keyspace->count / (now->facts.groups > 0 ? now->facts.groups : 1);
-        struct kv_database led[DATABASES] = { 0 };
-        struct kv_database followed[DATABASES] = { 0 };
         for (uint32_t first = 0; first < keyspace->count; first += width) {
             bool is_led = host_partition(now->host, first).leader == self_at;
             for (uint32_t at = first; at < first + width; at++) {
-                kv_databases_add(keyspace->partitions[at], is_led ? led : followed);
+                uint64_t keys = kv_client_keys(keyspace->partitions[at]);
+                now->share.keys_held += keys;
+                now->share.keys_led += is_led ? keys : 0;
             }
-        }
-        for (uint32_t i = 0; i < DATABASES; i++) {
-            now->share.keys_held += led[i].keys + followed[i].keys;
-            now->share.keys_led += led[i].keys;
         }
     }
     return &now->share;

@@ -40,6 +40,7 @@ static uint64_t hash_call(const struct call *call, enum fingerprint_form form, u
                       call->command->id != COMMAND_ID_eval &&
                       call->command->id != COMMAND_ID_eval_ro;
     uint32_t argc = caller.argc;
+    size_t prefix_size = database_prefix_size(caller.database);
     for (uint32_t i = 1; i < argc; i++) {
         hash = i > 1        ? hash_key(call->argv[i], hash)
                : drops_code ? hash_key(catalog_name(call->argv[i]), hash)
@@ -47,10 +48,10 @@ static uint64_t hash_call(const struct call *call, enum fingerprint_form form, u
     }
     if (form != FINGERPRINT_PLAIN && caller.tracker.size + caller.user.size > 0) {
         /* The client's address is never hashed, because a retry may come from another address. */
-        size_t size = DATABASE_MARK_BYTES + 1 + caller.tracker.size + caller.user.size;
+        size_t size = prefix_size + 1 + caller.tracker.size + caller.user.size;
         hash = hash_key(slice_make(call->argv[argc].data, size), hash);
     } else if (argc < call->argc && database_must_mark(caller.database, call->argv[argc - 1])) {
-        hash = hash_key(slice_make(call->argv[argc].data, DATABASE_MARK_BYTES), hash);
+        hash = hash_key(slice_make(call->argv[argc].data, prefix_size), hash);
     }
     return hash;
 }

@@ -48,7 +48,7 @@ enum change_way {
     CHANGE_BY_EXPIRY,
 };
 
-enum { CHANGE_ALL_DATABASES = UINT8_MAX };
+enum { CHANGE_ALL_DATABASES = UINT16_MAX };
 
 struct key_change {
     enum change_kind kind;

@@ -19,6 +19,7 @@ void keyspace_init(struct keyspace *keyspace, uint32_t count, uint64_t hash_seed
         .hash_seed = hash_seed,
         .replaced_at = mem_zalloc(count * sizeof(uint64_t)),
         .cluster_version = VERSION_NEWEST,
+        .databases = DATABASES_MIN,
         .encodings = { /* the defaults of Redis 7.2 */
             .hash_entries = 512,
             .hash_bytes = 64,
@@ -143,10 +144,7 @@ struct kv_database keyspace_database(const struct keyspace *keyspace, uint32_t d
 {
     struct kv_database sum = { 0 };
     for (uint32_t i = 0; i < keyspace->count; i++) {
-        struct kv_database one = kv_database(keyspace->partitions[i], database);
-        sum.keys += one.keys;
-        sum.volatile_keys += one.volatile_keys;
-        sum.expire_ms_sum += one.expire_ms_sum;
+        kv_database_add(&sum, kv_database(keyspace->partitions[i], database));
     }
     return sum;
 }

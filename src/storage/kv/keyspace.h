@@ -40,6 +40,7 @@ struct keyspace {
     uint64_t hash_seed;
     uint64_t maxmemory;         /* of this node, without the room for a copy; 0: no limit */
     uint8_t cluster_version;    /* base/features.h */
+    uint32_t databases;         /* that clients may name (control/membership/database_count.h) */
     const char *upgrade_advice; /* borrowed: what has to happen for it to rise; NULL: not known */
     bool counts_uses;           /* of entries: it is a cache */
     bool is_lfu;                /* and its policy is one by frequency: OBJECT FREQ may tell them */

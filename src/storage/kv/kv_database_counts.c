@@ -12,7 +12,7 @@
 #include "base/database_prefix.h"
 #include "base/mem.h"
 
-enum { CLEAR_STEP = 256, COUNTED = DATABASE_CATALOG + 1 };
+enum { CLEAR_STEP = 256 };
 
 static void counts_add(struct kv_database *counts, uint64_t expire_ms, int add)
 {
@@ -24,16 +24,19 @@ static void counts_add(struct kv_database *counts, uint64_t expire_ms, int add)
     }
 }
 
-/* kv->databases[0] holds the sum over all databases other than 0.  A key with a database prefix may
- * still belong to database 0, and is then not counted. */
+/* A key with a database prefix may still belong to database 0, and is then not counted. */
 void kv_database_count(struct kv *kv, struct slice key, uint64_t expire_ms, int add)
 {
     if (kv->databases == NULL) {
-        kv->databases = mem_zalloc(COUNTED * sizeof(*kv->databases));
+        kv->databases = mem_zalloc(sizeof(*kv->databases));
     }
-    if (database_of(key) != 0) {
-        counts_add(&kv->databases[database_of(key)], expire_ms, add);
-        counts_add(&kv->databases[0], expire_ms, add);
+    uint32_t database = database_of(key);
+    if (database != 0) {
+        counts_add(database == DATABASE_CATALOG
+                       ? &kv->databases->catalog
+                       : database_counts_at(&kv->databases->each, database),
+                   expire_ms, add);
+        counts_add(&kv->databases->all, expire_ms, add);
     }
     if (UNLIKELY(database_is_standby(key))) {
         kv->standby_keys = (uint8_t)(kv->standby_keys + add);
@@ -46,33 +49,66 @@ void kv_databases_clear(struct kv *kv)
     kv->standby_keys = 0;
     kv->import = (struct kv_import_record){ 0 };
     if (kv->databases != NULL) {
-        memset(kv->databases, 0, COUNTED * sizeof(*kv->databases));
+        database_counts_free(&kv->databases->each);
+        *kv->databases = (struct kv_databases){ 0 };
     }
 }
 
 struct kv_database kv_database(const struct kv *kv, uint32_t database)
 {
-    ASSERT(database < COUNTED);
+    ASSERT(database <= DATABASE_CATALOG);
     if (database != 0) {
-        return kv->databases == NULL ? (struct kv_database){ 0 } : kv->databases[database];
+        return kv->databases == NULL          ? (struct kv_database){ 0 }
+               : database == DATABASE_CATALOG ? kv->databases->catalog
+                                              : database_counts_get(&kv->databases->each, database);
     }
     struct kv_database rest = { kv->stats.keys, kv->stats.volatile_keys, kv->stats.expire_ms_sum };
     if (kv->databases != NULL) {
-        rest.keys -= kv->databases[0].keys;
-        rest.volatile_keys -= kv->databases[0].volatile_keys;
-        rest.expire_ms_sum -= kv->databases[0].expire_ms_sum;
+        rest.keys -= kv->databases->all.keys;
+        rest.volatile_keys -= kv->databases->all.volatile_keys;
+        rest.expire_ms_sum -= kv->databases->all.expire_ms_sum;
     }
     return rest;
 }
 
-void kv_databases_add(const struct kv *kv, struct kv_database *sums)
+void kv_databases_add(const struct kv *kv, struct database_counts *sums)
 {
-    for (uint32_t i = 0; i < (kv->databases == NULL ? 1 : DATABASES); i++) {
-        struct kv_database one = kv_database(kv, i);
-        sums[i].keys += one.keys;
-        sums[i].volatile_keys += one.volatile_keys;
-        sums[i].expire_ms_sum += one.expire_ms_sum;
+    struct kv_database first = kv_database(kv, 0);
+    if (first.keys > 0) {
+        kv_database_add(database_counts_at(sums, 0), first);
     }
+    if (kv->databases != NULL) {
+        database_counts_add_all(sums, &kv->databases->each);
+    }
+}
+
+uint64_t kv_client_keys(const struct kv *kv)
+{
+    return kv->stats.keys - kv_database(kv, DATABASE_CATALOG).keys;
+}
+
+bool kv_has_keys_in(const struct kv *kv, const struct database_set *databases)
+{
+    if (database_set_is_full(databases)) {
+        return kv_client_keys(kv) > 0;
+    }
+    for (uint32_t database = 0; database_set_next(databases, &database); database++) {
+        if (kv_database(kv, database).keys > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool kv_has_high_databases(const struct kv *kv)
+{
+    for (uint32_t i = kv->databases != NULL ? kv->databases->each.count : 0; i-- > 0;) {
+        const struct database_count *item = &kv->databases->each.items[i];
+        if (item->sum.keys > 0) {
+            return item->database >= DATABASES_MIN;
+        }
+    }
+    return false;
 }
 
 bool kv_is_standby(const struct kv *kv)
@@ -125,7 +161,7 @@ void kv_clear_database(struct kv *kv, uint32_t database, uint32_t part, uint32_t
 {
     ASSERT(bits < 32 && part >> bits == 0);
     uint64_t keys = kv_database(kv, database).keys;
-    if (keys + kv_database(kv, DATABASE_CATALOG).keys == kv->stats.keys) {
+    if (keys == kv_client_keys(kv)) {
         kv_report_range(kv, CHANGE_FLUSHED, database, 0, UINT64_MAX);
         kv_unsettled_flush(kv, database);
         kv_remove_all(kv);

@@ -54,6 +54,13 @@ struct kv_tier {
     struct buffer unread;
 };
 
+/* The counts of the keys outside database 0. */
+struct kv_databases {
+    /* The hidden keys, and all keys outside database 0, including those. */
+    struct kv_database catalog, all;
+    struct database_counts each;
+};
+
 struct kv {
     uint64_t expiring_hashes; /* with fields that have a deadline; each lookup reads it */
     struct kv_table table;
@@ -85,9 +92,9 @@ struct kv {
     /* The owned secondary tables, or NULL if there are none (kv_database_tables.h). */
     struct kv_secondaries *secondaries;
 
-    struct kv *unsettled;          /* owned (kv_unacked_pops.c); NULL until it has had such a key */
-    struct kv_database *databases; /* owned; NULL until a key of another one than 0 comes */
-    uint64_t entries_bytes;        /* the part of stats.memory_bytes that entries take */
+    struct kv *unsettled; /* owned (kv_unacked_pops.c); NULL until it has had such a key */
+    struct kv_databases *databases; /* owned; NULL until a key of another one than 0 comes */
+    uint64_t entries_bytes;         /* the part of stats.memory_bytes that entries take */
     struct kv_stats stats;
     uint64_t digests[KV_DIGESTS]; /* sums, by the top bits of the hash */
     char standby_key[STANDBY_KEY_BYTES], import_key[STANDBY_KEY_BYTES];

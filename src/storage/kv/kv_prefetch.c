@@ -116,7 +116,7 @@ void kv_prefetch_hidden(const struct kv *const *partitions, uint32_t count, stru
     }
     for (uint32_t i = 0; i < count; i++) {
         if (partitions[i]->databases != NULL) {
-            prefetch_line(&partitions[i]->databases[DATABASE_CATALOG]);
+            prefetch_line(&partitions[i]->databases->catalog);
         }
         prefetch_line(&kv_table_segment(&partitions[i]->table, hash)->parity);
     }

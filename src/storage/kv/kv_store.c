@@ -80,6 +80,7 @@ void kv_free(struct kv *kv)
     }
     items_long_forget(&kv->heap);
     kv_expiry_deinit(kv);
+    kv_databases_clear(kv);
     mem_free(kv->databases);
     kv_table_deinit(&kv->table);
     ASSERT(kv->stats.memory_bytes == sizeof(*kv));

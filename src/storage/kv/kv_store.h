@@ -16,9 +16,11 @@
 #pragma once
 
 #include "base/compiler.h"
+#include "base/database_set.h"
 #include "base/limits.h"
 #include "base/slice.h"
 #include "storage/kv/change_listeners.h"
+#include "storage/kv/database_counts.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -53,12 +55,6 @@ struct kv_stats {
     uint64_t expired;           /* removed because they had expired, since kv_new */
 };
 
-/* The keys of one database (base/database_prefix.h) among them. */
-struct kv_database {
-    uint64_t keys, volatile_keys;
-    unsigned __int128 expire_ms_sum;
-};
-
 struct kv *kv_new(uint64_t hash_seed);
 /* For changes that are not logged yet: nothing expires in it, and its long texts may be lazy copies
  * (kv_shared_long_string.h).  Its trees live in the heap of `trees`, which outlives it. */
@@ -72,8 +68,13 @@ const struct kv_stats *kv_stats(const struct kv *kv);
  * only views and replies hold. */
 uint64_t kv_allocated_data_bytes(const struct kv *kv);
 struct kv_database kv_database(const struct kv *kv, uint32_t database);
-/* Adds each of the DATABASES to its sum. */
-void kv_databases_add(const struct kv *kv, struct kv_database *sums);
+/* Adds each database that has keys to its sum, except the catalog. */
+void kv_databases_add(const struct kv *kv, struct database_counts *sums);
+/* The keys of all databases but the catalog. */
+uint64_t kv_client_keys(const struct kv *kv);
+bool kv_has_keys_in(const struct kv *kv, const struct database_set *databases);
+/* Whether a database from DATABASES_MIN on has keys. */
+bool kv_has_high_databases(const struct kv *kv);
 /* Whether it has the record of a standby (base/database_prefix.h), and that entry or NULL. */
 bool kv_is_standby(const struct kv *kv);
 const struct kv_entry *kv_standby_record(const struct kv *kv);

@@ -59,10 +59,10 @@ static void list_from_age(const struct kv *kv, uint64_t age, struct buffer *out)
             if (age_noted(kv, entries[i]) < age) {
                 continue;
             }
-            (void)database_mark(buffer_reserve(out, DATABASE_MARK_BYTES), 0);
-            out->size += DATABASE_MARK_BYTES;
+            (void)database_mark(buffer_reserve(out, DATABASE_PREFIX_BYTES_MIN), 0);
+            out->size += DATABASE_PREFIX_BYTES_MIN;
             buffer_append(out, kv_entry_key_slice(entries[i]).data,
-                          UNSETTLED_KEY_BYTES - DATABASE_MARK_BYTES);
+                          UNSETTLED_KEY_BYTES - DATABASE_PREFIX_BYTES_MIN);
         }
     }
 }
@@ -80,8 +80,8 @@ void kv_unsettled_flush(struct kv *kv, uint32_t database)
         struct slice key = slice_make(keys.data + at, UNSETTLED_KEY_BYTES);
         uint64_t hash = kv_hash(kv, key);
         struct kv_place place = kv_table_find(&kv->table, key, hash);
-        bool is_meant = database == CHANGE_ALL_DATABASES ||
-                        database == (uint8_t)key.data[UNSETTLED_DATABASE_AT];
+        bool is_meant =
+            database == CHANGE_ALL_DATABASES || database == database_unsettled_read(key.data);
         if (is_meant && place.bucket != NULL) {
             kv_remove_place(kv, place, hash, CHANGE_FLUSHED);
         }

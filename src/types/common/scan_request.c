@@ -94,19 +94,20 @@ struct cursor_format scan_cursor_format(const struct keyspace *keyspace, enum cu
 }
 
 struct slice slot_filter_write(struct slot_filter filter, uint32_t database,
-                               char to[SLOT_FILTER_BYTES])
+                               char to[SLOT_FILTER_ROOM])
 {
     char *at = database_mark(to, database);
     at[0] = 's'; /* A brace here would make the argument a hidden key. */
     store_u16(at + 1, filter.slot);
     store_u64(at + 3, filter.wanted);
-    return slice_make(to, SLOT_FILTER_BYTES);
+    return slice_make(to, database_prefix_size(database) + SLOT_FILTER_BYTES);
 }
 
 struct slot_filter slot_filter_read(uint32_t argc, const struct slice *argv)
 {
     uint32_t database = 0;
-    if (command_scope(argc, argv, &database) == argc || argv[argc - 1].size != SLOT_FILTER_BYTES) {
+    if (command_scope(argc, argv, &database) == argc ||
+        database_bare(argv[argc - 1]).size != SLOT_FILTER_BYTES) {
         return (struct slot_filter){ .is_set = false };
     }
     const char *at = database_bare(argv[argc - 1]).data;

@@ -42,9 +42,12 @@ struct slot_filter {
     uint16_t slot;
     uint64_t wanted;
 };
-enum { SLOT_FILTER_BYTES = DATABASE_MARK_BYTES + 1 + 2 + 8 };
+enum {
+    SLOT_FILTER_BYTES = 1 + 2 + 8,
+    SLOT_FILTER_ROOM = DATABASE_PREFIX_BYTES_MAX + SLOT_FILTER_BYTES
+};
 struct slice slot_filter_write(struct slot_filter filter, uint32_t database,
-                               char to[SLOT_FILTER_BYTES]);
+                               char to[SLOT_FILTER_ROOM]);
 struct slot_filter slot_filter_read(uint32_t argc, const struct slice *argv);
 
 /* What both return for a cursor that is none. */

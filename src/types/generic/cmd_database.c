@@ -18,11 +18,6 @@
 
 static const char out_of_range[] = "ERR DB index is out of range";
 
-static bool is_database(int64_t number)
-{
-    return number >= 0 && number < DATABASES;
-}
-
 /* ── MOVE key db ─────────────────────────────────────────────────────────────────────────────── */
 
 int move_prepare(struct command_ctx *ctx)
@@ -31,7 +26,7 @@ int move_prepare(struct command_ctx *ctx)
     if (!args_i64(ctx, 2, &database)) {
         return 1;
     }
-    if (!is_database(database)) {
+    if (!command_has_database(ctx, database)) {
         reply_error(ctx->reply, out_of_range);
         return 1;
     }
@@ -50,7 +45,7 @@ void move_command(struct command_ctx *ctx)
     int64_t database = 0;
     (void)text_to_i64(ctx->argv[2], &database);
     struct slice from = ctx->argv[1];
-    char *room = mem_alloc(from.size + DATABASE_MARK_BYTES);
+    char *room = mem_alloc(from.size + DATABASE_PREFIX_BYTES_MAX);
     struct slice to = database_key(room, (uint32_t)database, database_bare(from));
     const struct kv_entry *entry = db_peek(ctx, from);
     bool is_moved = entry != NULL && db_peek_head(ctx, to) == NULL;
@@ -68,10 +63,12 @@ void move_command(struct command_ctx *ctx)
 static bool swap_read(struct command_ctx *ctx, uint32_t *out)
 {
     int64_t numbers[2] = { 0 };
-    const char *wrong = !text_to_i64(ctx->argv[1], &numbers[0])   ? "ERR invalid first DB index"
-                        : !text_to_i64(ctx->argv[2], &numbers[1]) ? "ERR invalid second DB index"
-                        : !is_database(numbers[0]) || !is_database(numbers[1]) ? out_of_range
-                                                                               : NULL;
+    const char *wrong =
+        !text_to_i64(ctx->argv[1], &numbers[0])   ? "ERR invalid first DB index"
+        : !text_to_i64(ctx->argv[2], &numbers[1]) ? "ERR invalid second DB index"
+        : !command_has_database(ctx, numbers[0]) || !command_has_database(ctx, numbers[1])
+            ? out_of_range
+            : NULL;
     if (wrong != NULL) {
         return args_refuse(ctx, wrong);
     }

@@ -113,7 +113,7 @@ static bool copy_parse(struct command_ctx *ctx, struct copy *out)
                 return args_refuse(ctx, "ERR value is out of range, value must between -2147483648 "
                                         "and 2147483647");
             }
-            if (db < 0 || db >= DATABASES) {
+            if (!command_has_database(ctx, db)) {
                 return args_refuse(ctx, "ERR DB index is out of range");
             }
             out->database = (uint32_t)db;
@@ -140,7 +140,7 @@ void copy_command(struct command_ctx *ctx)
         return;
     }
     struct slice bare = database_bare(ctx->argv[2]);
-    char *room = mem_alloc(bare.size + DATABASE_MARK_BYTES);
+    char *room = mem_alloc(bare.size + DATABASE_PREFIX_BYTES_MAX);
     struct slice to = database_key(room, copy.database, bare);
     const struct kv_entry *entry = notify_peek(ctx, ctx->argv[1]);
     bool is_copied = entry != NULL && (copy.is_replace || db_peek_head(ctx, to) == NULL);

@@ -160,7 +160,8 @@ static uint64_t walk_finish_page(struct walk *walk, struct cursor_format format)
     /* Position 0 is the end of the partition, so subtracting 1 makes it the largest hash. */
     uint64_t last = scan_place_position(stop) - 1;
     for (bool has_more = stop != place; has_more; has_more = walk->position - 1 < last) {
-        uint32_t got = scan_in(walk->ctx, walk->partition, &walk->position, FINISH_STEP, batch);
+        uint32_t got = scan_in(walk->ctx, walk->database, walk->partition, &walk->position,
+                               FINISH_STEP, batch);
         for (uint32_t i = 0; i < got && !walk->is_undecided; i++) {
             struct slice key = kv_entry_key(batch[i]);
             if (database_of(key) == walk->database &&

@@ -155,13 +155,13 @@ static bool look_up(struct sort *sort, struct slice pattern, struct slice elemen
     const char *key_end = is_field ? arrow : end;
     uint32_t database = database_of(sort->ctx->argv[1]);
     sort->key.size = 0;
-    (void)database_mark(buffer_reserve(&sort->key, DATABASE_MARK_BYTES), database);
-    sort->key.size = DATABASE_MARK_BYTES;
+    (void)database_mark(buffer_reserve(&sort->key, DATABASE_PREFIX_BYTES_MAX), database);
+    size_t prefix_size = sort->key.size = database_prefix_size(database);
     buffer_append(&sort->key, pattern.data, (size_t)(behind - 1 - pattern.data));
     buffer_append_slice(&sort->key, element);
     buffer_append(&sort->key, behind, (size_t)(key_end - behind));
     struct slice key = buffer_slice(&sort->key);
-    struct slice bare = database_bare(key);
+    struct slice bare = slice_make(key.data + prefix_size, key.size - prefix_size);
     if (bare.size > KEY_BYTES_MAX) {
         return false;
     }

@@ -20,7 +20,7 @@
 #include "types/zset/commands.h"
 
 enum {
-    QUEUE_AT = UNSETTLED_DATABASE_AT + 1,
+    QUEUE_AT = UNSETTLED_DATABASE_AT + 2,
     PROCESS_AT = QUEUE_AT + 8,
     NUMBER_AT = PROCESS_AT + 8,
     FIRST_RECORD_AT = 2,
@@ -38,14 +38,14 @@ void unsettled_name(const struct keyspace *keyspace, struct slice key, uint64_t 
                     uint64_t number, char to[UNSETTLED_KEY_BYTES])
 {
     uint32_t partition = keyspace_partition(keyspace, key);
-    to[UNSETTLED_DATABASE_AT] = (char)database_of(key);
+    database_unsettled_write(to, database_of(key));
     store_u64(to + QUEUE_AT, hash_key(database_bare(key), /* seed= */ 0));
     store_u64(to + PROCESS_AT, process);
     store_u64(to + NUMBER_AT, number);
     for (uint32_t slot = partition << keyspace->slot_shift;; slot++) {
         ASSERT(slot >> keyspace->slot_shift == partition);
         uint16_t tag = hash_slot_tag(slot);
-        const char head[] = { '{', (char)(tag >> 8), (char)tag, '}', 'j' };
+        const char head[] = { '{', (char)(tag >> 8), (char)tag, '}' };
         if (head[1] != '}' && head[2] != '}') {
             memcpy(database_mark(to, 0), head, sizeof(head));
             return;

@@ -201,7 +201,7 @@ class Files(Case):
                 ('"TS.ADD" at byte 27 .* unknown .*SAVE', "SET a 1; TS.ADD b 1 1", b""),
                 ('"CONFIG" .* unknown', "SET a 1; CONFIG SET port 1", b""),
                 ("WRONGTYPE", "SET a 1; LPUSH a 1", b""),
-                ("databases 0 to 15", "SET a 1; SELECT 16; SET b 1", b"")]:
+                ("databases 0 to 4095", "SET a 1; SELECT 4096; SET b 1", b"")]:
             self.fails(why, "import", self.log(commands, end))
         self.fails("no \\*.manifest", "import", self.directory)
         shutil.copytree(os.path.join(FILES, "redis-8.8", "appendonlydir"), self.path("dir"))

@@ -47,8 +47,8 @@ class Modules(test_import_from_redis.Case):
             self.assertIn("not taken: 1 keys: modules", said)
 
     def test_other_losses_are_still_failures(self):
-        path = self.path("dump.rdb", self.rdb(b"\xfe\x10\x00" + text(b"far") + text(b"v")))
-        self.assertIn("databases 0 to 15", self.cli("import", SKIP, path, status=1))
+        path = self.path("dump.rdb", self.rdb(b"\xfe\x50\x00\x00" + text(b"far") + text(b"v")))
+        self.assertIn("databases 0 to 4095", self.cli("import", SKIP, path, status=1))
 
     def test_commands_in_a_file(self):
         commands = lines("TS.ADD new 1 1; SET a 1; RENAME new a; DEL doc; RPUSH doc x")

@@ -122,7 +122,7 @@ class Scripted(harness.TestCase):
     def test_nothing_of_an_invalid_commit_is_printed(self):
         good = commit(6, b"SET a 1", b"DEL b")
         for bad in (commit(5, b"DEL a"), commit(4), commit(6, history=2), b"+OK\r\n", b"x" * 200,
-                    commit(6, b"SELECT 16", b"SELECT 0"), commit(6, b"SELECT 1", b"DEL a"),
+                    commit(6, b"SELECT 4096", b"SELECT 0"), commit(6, b"SELECT 1", b"DEL a"),
                     good.replace(b" 2 ", b" 1 "), good.replace(b" 2 ", b" %d " % 10**17),
                     good.replace(b" 2 ", b" %d " % (2**64 + 2)), good.replace(b"*2", b"*0"),
                     good.replace(b"$1\r\nb", b"$9\r\nb")):

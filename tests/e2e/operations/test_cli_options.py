@@ -139,7 +139,7 @@ class Login(CliCase):
     def test_a_wrong_url_is_explained_and_not_quoted(self):
         at = f":secret@127.0.0.1:{self.server.port}"
         for url, why in ((f"http://{at}", "redis://"), (at, "redis://"),
-                         (f"redis://{at}/16", "database"), (f"redis://{at}x", "port"),
+                         (f"redis://{at}/4096", "database"), (f"redis://{at}x", "port"),
                          (f"redis://%4{at}", "%"), (f"redis://%00{at}", "%")):
             result = cli("-u", url, "PING")
             self.assertEqual(result.returncode, 2, url)

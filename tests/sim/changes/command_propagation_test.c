@@ -218,7 +218,7 @@ static void put_into_database(struct model *model, struct step *step, uint32_t d
     for (struct key_walk walk = { 0 };
          command_key_next(step->command, step->argc, step->argv, &walk);) {
         struct slice *key = &step->argv[walk.at];
-        char *room = arena_alloc(&model->round.arena, key->size + DATABASE_MARK_BYTES);
+        char *room = arena_alloc(&model->round.arena, key->size + DATABASE_PREFIX_BYTES_MAX);
         *key = database_key(room, database, *key);
     }
 }
@@ -238,8 +238,8 @@ static bool feed_copy(struct model *model)
     struct slice rest = buffer_slice(&model->source.out);
     uint64_t database = 0;
     bool is_good = true;
-    for (uint32_t i = 0; i < DATABASES; i++) {
-        if ((model->result.flushed >> i & 1) != 0) {
+    for (uint32_t i = 0; model->result.flushed != NULL && i < DATABASES_MIN; i++) {
+        if (database_set_has(model->result.flushed, i)) {
             kv_clear_database(model->copy.kv, i, 0, 0);
         }
     }

@@ -121,7 +121,8 @@ static void compare(struct consumer *consumer)
             consumer_fail(consumer, invariant, "in %" PRIx64 ", %.*s", entry->stamp, (int)why.size,
                           why.data);
         }
-        if (consumer->options.is_whole != NULL && !consumer->options.is_whole(auditor->copy)) {
+        if (consumer->options.is_whole != NULL &&
+            !consumer->options.is_whole(auditor->copy, consumer->options.database)) {
             consumer_fail(consumer, "I52 whole transactions", "not after %" PRIx64, entry->stamp);
         }
     }

@@ -22,13 +22,15 @@
 struct consumer;
 
 struct consumer_options {
-    bool writes;       /* keys of its own in the last database, for I52 and I53 */
+    bool writes;       /* keys of its own in database 15, for I52 and I53 */
     bool pipelines;    /* those writes, since the cluster has ordered-pipelines */
     bool may_meet_old; /* a node may not have heard of CLUSTER UPGRADE yet */
     bool stalls;       /* one more connection asks for the stream and never reads */
     bool is_passive;   /* takes a base only for an audit, since that locks all groups */
     bool is_traced;
-    bool (*is_whole)(struct copy *copy); /* I52, asked after each commit; may be NULL */
+    /* I52, asked after each commit about `database`; may be NULL. */
+    bool (*is_whole)(struct copy *copy, uint32_t database);
+    uint32_t database;
 };
 
 struct consumer_report {

@@ -14,7 +14,7 @@
 #include "rdb/rdb_file.h"
 #include "services/table.h"
 
-enum { LIBRARIES = DATABASES, SLOT_BITS = 14, NOW_MS = 1 };
+enum { LIBRARIES = DATABASES_MAX, SLOT_BITS = 14, NOW_MS = 1 };
 
 struct copy {
     struct keyspace *databases[LIBRARIES + 1]; /* owned; NULL: empty */
@@ -89,10 +89,10 @@ static struct value run(struct copy *copy, uint32_t argc, const struct slice *ar
     return value;
 }
 
-int64_t copy_number(struct copy *copy, const char *key)
+int64_t copy_number(struct copy *copy, uint32_t database, const char *key)
 {
     int64_t number = 0;
-    copy->selected = 0;
+    copy->selected = database;
     (void)text_to_i64(RUN(copy, WORD("GET"), WORD(key)).text, &number);
     return number;
 }
@@ -161,11 +161,11 @@ static struct value apply(struct copy *copy, const struct value *command, uint64
     bool is_function = value_is(&words[0], "FUNCTION");
     copy->selected = is_function ? LIBRARIES : (uint32_t)*database;
     if (value_is(&words[0], "SELECT")) {
-        bool is_valid = text_to_u64(last, database) && *database < DATABASES;
+        bool is_valid = text_to_u64(last, database) && *database < DATABASES_MAX;
         return (struct value){ .type = is_valid ? '+' : '-' };
     }
     if (value_is(&words[0], "FLUSHALL")) {
-        flush(copy, 0, DATABASES);
+        flush(copy, 0, DATABASES_MAX);
         return (struct value){ .type = '+' };
     }
     if (value_is(&words[0], "FLUSHDB") || (is_function && value_is(&words[1], "FLUSH"))) {

@@ -35,7 +35,7 @@ void writer_turn(struct consumer *consumer)
         writer->connection++;
         writer->answered = writer->count;
         writer->greetings = consumer->options.may_meet_old ? 2 : 1;
-        buffer_printf(&channel->out, "SELECT %d\r\n", DATABASES - 1);
+        buffer_printf(&channel->out, "SELECT %d\r\n", DATABASES_MIN - 1);
         if (consumer->options.may_meet_old) { /* such a node refuses this, and splits an MSET */
             buffer_append_text(&channel->out, "SCRIPT REVISION\r\n");
         }

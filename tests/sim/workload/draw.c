@@ -108,6 +108,11 @@ static void say_one_of(struct drawing *drawing, const char *choices)
     say(drawing, "%.*s", (int)strcspn(choices, " "), choices);
 }
 
+static void say_database(struct drawing *drawing)
+{
+    say(drawing, "%u", drawing->life->plan.databases[below(drawing, DATABASES_USED)]);
+}
+
 static bool is_of(const struct drawing *drawing, const char *group)
 {
     return strcmp(row_group(drawing->step->command), group) == 0;
@@ -292,7 +297,7 @@ static const struct argument {
     { " milliseconds ms ", .choices = "1000 1000 2000 3000" },
     { " ttl min-idle-time ", .choices = "0 0 0 1000" },
     { " timeout ", .choices = "0.002 0.01 0.04" },
-    { " db destination-db index1 index2 ", .choices = "0 1 2" },
+    { " db destination-db index1 index2 ", .say = say_database },
     { " group ", .choices = "readers readers readers others" },
     { " consumer ", .choices = "one two" },
     { " channel shardchannel ", .choices = "channel0 channel1" },
@@ -323,7 +328,7 @@ static void say_argument(struct drawing *drawing, const struct syntax_node *node
     if (slice_equal(node->token, slice_from("BLOCK"))) {
         say_one_of(drawing, "2 10 40");
     } else if (step_is(drawing->step, "select")) {
-        say_one_of(drawing, "0 1 2");
+        say_database(drawing);
     } else if (argument.say != NULL) {
         argument.say(drawing);
     } else {

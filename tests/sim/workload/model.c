@@ -17,7 +17,7 @@
 enum {
     SLOT_BITS = 14,
     AREA_SPARE = DATABASES_USED, /* areas below it are the databases, those above saved states */
-    PARKED_BYTES = DATABASE_MARK_BYTES + 8,
+    PARKED_BYTES = DATABASE_PREFIX_BYTES_MIN + 8,
     VERSION_BITS = 40,
     AREAS_MAX = 1024,
 };
@@ -39,7 +39,7 @@ struct model {
 
 static struct slice parked_key(uint32_t area, uint32_t name, char room[PARKED_BYTES])
 {
-    store_u64(database_mark(room, DATABASES - 1), (uint64_t)area * NAMES_MAX + name);
+    store_u64(database_mark(room, DATABASES_MIN - 1), (uint64_t)area * NAMES_MAX + name);
     return slice_make(room, PARKED_BYTES);
 }
 
@@ -230,6 +230,17 @@ static uint32_t digit_at(const struct step *step, uint32_t at)
     return (uint32_t)(step->argv[at].data[0] - '0');
 }
 
+static uint32_t database_at(const struct model *model, const struct step *step, uint32_t at)
+{
+    uint64_t number = 0;
+    uint32_t database = 0;
+    (void)text_to_u64(step->argv[at], &number);
+    while (model->life->plan.databases[database] != number) {
+        database++;
+    }
+    return database;
+}
+
 static uint32_t name_at(const struct model *model, const struct step *step, uint32_t at)
 {
     uint32_t name = 0;
@@ -251,7 +262,7 @@ static void run_transfer(struct model *model, const struct step *step)
     bool moves = step_is(step, "move");
     uint32_t from = name_at(model, step, 1);
     uint32_t to = moves ? from : name_at(model, step, 2);
-    uint32_t database = digit_at(step, moves ? 2 : 4);
+    uint32_t database = database_at(model, step, moves ? 2 : 4);
     if (database == model->selected && from == to) {
         reply_is(model, "-ERR source and destination objects are the same\r\n");
     } else if (!is_there(model, model->selected, from) ||
@@ -285,9 +296,9 @@ static bool run_own(struct model *model, const struct step *step)
         }
         buffer_printf(&model->out, ":%u\r\n", count);
     } else if (step_is(step, "select")) {
-        select_database(model, digit_at(step, 1));
+        select_database(model, database_at(model, step, 1));
     } else if (step_is(step, "swapdb")) {
-        areas_swap(model, digit_at(step, 1), digit_at(step, 2));
+        areas_swap(model, database_at(model, step, 1), database_at(model, step, 2));
     } else if (step_is(step, "flushdb")) {
         area_clear(model, model->selected);
     } else if (step_is(step, "flushall")) {

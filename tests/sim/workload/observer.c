@@ -184,7 +184,7 @@ static void audit_database(struct round *round, uint32_t database, uint64_t *has
     const struct plan *plan = &round->life->plan;
     struct query *audit = &round->audit;
     uint32_t first = audit->count;
-    step_make(round, audit_add(round), "select %u", database);
+    step_make(round, audit_add(round), "select %u", plan->databases[database]);
     step_make(round, audit_add(round), "keys *");
     const struct step *types = &audit->steps[audit->count];
     for (uint32_t name = 0; name < plan->names_count; name++) {

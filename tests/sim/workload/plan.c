@@ -75,7 +75,9 @@ bool row_is_of_module(const struct command *command)
 
 void plan_draw(struct plan *plan, struct prng *prng, bool has_modules)
 {
-    *plan = (struct plan){ .thresholds = thresholds, .request_timeout_ms = 1000 };
+    *plan = (struct plan){ .thresholds = thresholds,
+                           .request_timeout_ms = 1000,
+                           .databases = { 0, 1, 2 } };
     plan->nodes = PICK(prng, 1, 3, 3, 3, 3, 4, 5);
     plan->groups = plan->nodes == 1 ? 1 : PICK(prng, 1, 1, 2, 4, 16);
     plan->orders_pipelines = prng_chance(prng, 1, 2);
@@ -118,5 +120,5 @@ void plan_print(const struct plan *plan)
     for (uint32_t i = 0; i < ARRAY_COUNT(numbers); i++) {
         printf(" %u", numbers[i]);
     }
-    printf("\n");
+    printf(", databases 0 %u %u\n", plan->databases[1], plan->databases[2]);
 }

@@ -305,7 +305,7 @@ void query_encode(struct round *round, struct query *query, uint32_t *database, 
 {
     query->replies = 1;
     if (*database != query->database) {
-        buffer_printf(out, "SELECT %u\r\n", query->database);
+        buffer_printf(out, "SELECT %u\r\n", round->life->plan.databases[query->database]);
         *database = query->database;
         query->replies++;
     }

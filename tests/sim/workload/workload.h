@@ -50,6 +50,8 @@ struct plan {
     /* Some of its rounds have limits of memory and disk. */
     bool has_limits;
     uint32_t request_timeout_ms;
+    /* The numbers of the databases.  Queries and the model know each by its place here. */
+    uint32_t databases[DATABASES_USED];
     uint32_t rows_count;
     uint16_t rows[COMMANDS_COUNT + SUBCOMMANDS_COUNT]; /* the ids of the commands */
     uint32_t padding_bytes;                            /* of some values and members */

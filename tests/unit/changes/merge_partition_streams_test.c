@@ -144,6 +144,38 @@ TEST(flushes_stand_once_at_the_front)
     merge_free(merge);
 }
 
+TEST(flushes_of_high_databases_are_merged)
+{
+    struct merge *merge = merge_new(2, 0);
+    struct commit commit;
+    struct buffer bytes = { 0 };
+    const struct change_marks marks = { 5, 5 };
+    for (uint32_t i = 0; i < 2; i++) {
+        struct database_set flushed = { 0 };
+        database_set_add(&flushed, 255);
+        database_set_add(&flushed, i == 0 ? 4095 : 3);
+        bytes.size = 0;
+        size_t begun = change_begin(&bytes);
+        buffer_append_byte(&bytes, 'x');
+        uint32_t flags = change_write_flushes(&bytes, &flushed);
+        change_end(&bytes, begun,
+                   &(struct change_record){ .stamp = 5, .count = 1, .flags = flags });
+        /* A list that is longer than its record is refused. */
+        bytes.data[bytes.size - 2]++;
+        CHECK(!merge_add(merge, i, buffer_slice(&bytes), &marks));
+        bytes.data[bytes.size - 2]--;
+        CHECK(merge_add(merge, i, buffer_slice(&bytes), &marks));
+    }
+    CHECK(merge_next(merge, 5, &commit) && commit.count == 9);
+    CHECK(slice_equal(commit.commands,
+                      slice_from("*2\r\n$6\r\nSELECT\r\n$1\r\n3\r\n*1\r\n$7\r\nFLUSHDB\r\n"
+                                 "*2\r\n$6\r\nSELECT\r\n$3\r\n255\r\n*1\r\n$7\r\nFLUSHDB\r\n"
+                                 "*2\r\n$6\r\nSELECT\r\n$4\r\n4095\r\n*1\r\n$7\r\nFLUSHDB\r\n"
+                                 "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\nxx")));
+    buffer_free(&bytes);
+    merge_free(merge);
+}
+
 TEST(a_large_commit_takes_at_most_three_times_its_size)
 {
     enum { SIZE = (1 << 20) + 1 };

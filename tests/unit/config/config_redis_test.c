@@ -53,9 +53,9 @@ static void refused(const char *text, const char *expected)
 
 TEST(what_has_no_effect_is_said_in_one_list)
 {
-    without_effect("databases 32\nsave 900 1\nsave 300 10\nPidFile /run/r.pid\ndaemonize yes\n",
+    without_effect("databases many\nsave 900 1\nsave 300 10\nPidFile /run/r.pid\ndaemonize yes\n",
                    HEADING
-                   "  databases: there are 16 databases, 0 to 15\n"
+                   "  databases: this is no number of databases, so the cluster keeps its own\n"
                    "  daemonize, pidfile: minidb stays in the foreground; systemd starts it "
                    "with Type=notify\n"
                    "  save: every write is in the log; snapshots follow from its size "

@@ -451,6 +451,27 @@ TEST(settings_are_a_part_of_the_list)
     buffer_free(&bytes);
 }
 
+TEST(the_count_of_databases_only_rises)
+{
+    struct members members;
+    struct members decoded;
+    struct member a = make("a", 11);
+    struct buffer bytes = { 0 };
+    members_found(&members, &a);
+    CHECK(set(&members, SETTING_DATABASES, 16));
+    CHECK_EQ(members.epoch, 1);
+    CHECK(set(&members, SETTING_DATABASES, 300));
+    CHECK(set(&members, SETTING_DATABASES, 299));
+    CHECK(set(&members, SETTING_DATABASES, 4097));
+    members_encode(&members, &bytes);
+    CHECK(members_decode(&decoded, buffer_slice(&bytes)));
+    CHECK_EQ(decoded.settings.values[SETTING_DATABASES], 300);
+    CHECK(!members_decode(&decoded, slice_make(bytes.data, bytes.size - 1)));
+    store_u16(bytes.data + bytes.size - 2, 4097);
+    CHECK(!members_decode(&decoded, buffer_slice(&bytes)));
+    buffer_free(&bytes);
+}
+
 /* One entry, one epoch; and cut anywhere, none of it. */
 TEST(settings_change_together)
 {

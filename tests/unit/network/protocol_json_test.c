@@ -12,10 +12,10 @@
 #include <jansson.h>
 
 static const struct parse_limits open_limits = { REQUEST_ARGS_MAX, REQUEST_BYTES_MAX,
-                                                 VALUE_BYTES_MAX, true };
+                                                 VALUE_BYTES_MAX, true, DATABASES_MIN };
 static const struct parse_limits noauth_limits = { REQUEST_NOAUTH_ARGS_MAX,
                                                    REQUEST_NOAUTH_BYTES_MAX,
-                                                   REQUEST_NOAUTH_BYTES_MAX, false };
+                                                   REQUEST_NOAUTH_BYTES_MAX, false, DATABASES_MIN };
 
 /* Feeds `input` in pieces of at most `piece` bytes (0: random) and writes down what comes out. */
 static void transcript(struct slice input, const struct parse_limits *limits, size_t piece,
@@ -264,7 +264,7 @@ TEST(nesting)
 
 TEST(a_line_that_is_too_long_is_skipped)
 {
-    static const struct parse_limits limits = { 8, 40, 10, true };
+    static const struct parse_limits limits = { 8, 40, 10, true, DATABASES_MIN };
     expect(slice_from("{\"command\":\"PING\"}\n{\"command\":\"SET k 0123456789012345678901234\"}\n"
                       "{\"command\":\"GET k\"}\n"),
            &limits, "[PING];Protocol error: a line has more than 40 bytes;[GET][k];more");

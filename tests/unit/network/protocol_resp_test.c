@@ -11,10 +11,10 @@
 #include "test.h"
 
 static const struct parse_limits open_limits = { REQUEST_ARGS_MAX, REQUEST_BYTES_MAX,
-                                                 VALUE_BYTES_MAX, true };
+                                                 VALUE_BYTES_MAX, true, DATABASES_MIN };
 static const struct parse_limits noauth_limits = { REQUEST_NOAUTH_ARGS_MAX,
                                                    REQUEST_NOAUTH_BYTES_MAX,
-                                                   REQUEST_NOAUTH_BYTES_MAX, false };
+                                                   REQUEST_NOAUTH_BYTES_MAX, false, DATABASES_MIN };
 
 /* How input is handed to the parser: pieces of 1 byte, of everything, or of random sizes. */
 enum cut { CUT_WHOLE, CUT_BYTES, CUT_RANDOM, CUTS };
@@ -207,7 +207,7 @@ TEST(before_auth)
     /* The limit falls at every place of a request, and may be met exactly. */
     static const char text[] = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$12\r\n012345678901\r\n";
     for (uint32_t bytes_max = 16; bytes_max < sizeof(text) + 3; bytes_max++) {
-        struct parse_limits limits = { 3, bytes_max, bytes_max, false };
+        struct parse_limits limits = { 3, bytes_max, bytes_max, false, DATABASES_MIN };
         expect(slice_make(text, sizeof(text) - 1), &limits,
                slice_from(bytes_max < sizeof(text) - 1 ? BAD("unauthenticated bulk length")
                                                        : "(3:SET1:k12:012345678901)39more"));
@@ -289,7 +289,7 @@ TEST(largest_requests)
 /* Requests of random sizes: those over a limit are named, and the others are whole. */
 TEST(too_large_requests_are_skipped)
 {
-    static const struct parse_limits limits = { 8, 1000, 200, true };
+    static const struct parse_limits limits = { 8, 1000, 200, true, DATABASES_MIN };
     struct prng prng;
     prng_init(&prng, 11);
     for (unsigned round = 0; round < 500; round++) {

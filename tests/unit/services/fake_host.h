@@ -286,7 +286,7 @@ static void fake_partition(struct cluster *cluster, uint32_t partition, struct h
 }
 
 static void fake_census_add(const struct cluster *cluster, uint32_t partition,
-                            struct kv_database *sums)
+                            struct database_counts *sums)
 {
     kv_databases_add(cluster->fake->keyspace.partitions[partition], sums);
 }

@@ -10,7 +10,9 @@
 
 #include <stdio.h>
 
-enum { USED = 3, NAMES = 600, SEED = 11, KEY_ROOM = 64 };
+enum { USED = 5, NAMES = 600, SEED = 11, KEY_ROOM = 64 };
+
+static const uint32_t numbers[USED] = { 0, 4095, 2, 255, 16 };
 
 struct model {
     struct kv *kv;
@@ -30,35 +32,40 @@ static bool is_in_part(const struct model *model, uint32_t database, uint32_t na
                        uint32_t bits)
 {
     char room[KEY_ROOM];
-    uint64_t hash = kv_hash(model->kv, key_of(room, database, name));
+    uint64_t hash = kv_hash(model->kv, key_of(room, numbers[database], name));
     return bits == 0 || hash >> (64 - bits) == part;
 }
 
 static void check(const struct model *model)
 {
     uint64_t total = 0;
-    struct kv_database twice[DATABASES] = { 0 };
-    kv_databases_add(model->kv, twice);
-    kv_databases_add(model->kv, twice);
+    bool has_high = false;
+    struct database_counts sums = { 0 };
+    kv_databases_add(model->kv, &sums);
+    kv_databases_add(model->kv, &sums);
     for (uint32_t d = 0; d < USED; d++) {
         struct kv_database want = { 0 };
         for (uint32_t i = 0; i < NAMES; i++) {
             char room[KEY_ROOM];
-            struct slice key = key_of(room, d, i);
+            struct slice key = key_of(room, numbers[d], i);
             want.keys += model->is_there[d][i];
             want.volatile_keys += model->is_there[d][i] && model->expire_ms[d][i] != 0;
             want.expire_ms_sum += model->is_there[d][i] ? model->expire_ms[d][i] : 0;
             CHECK((kv_find(model->kv, key, kv_hash(model->kv, key), 0) != NULL) ==
                   model->is_there[d][i]);
         }
-        struct kv_database have = kv_database(model->kv, d);
+        struct kv_database have = kv_database(model->kv, numbers[d]);
+        struct kv_database twice = database_counts_get(&sums, numbers[d]);
         CHECK_EQ(have.keys, want.keys);
         CHECK_EQ(have.volatile_keys, want.volatile_keys);
         CHECK(have.expire_ms_sum == want.expire_ms_sum);
-        CHECK(twice[d].keys == 2 * want.keys && twice[d].volatile_keys == 2 * want.volatile_keys &&
-              twice[d].expire_ms_sum == 2 * want.expire_ms_sum);
+        CHECK(twice.keys == 2 * want.keys && twice.volatile_keys == 2 * want.volatile_keys &&
+              twice.expire_ms_sum == 2 * want.expire_ms_sum);
         total += want.keys;
+        has_high |= want.keys > 0 && numbers[d] >= 16;
     }
+    database_counts_free(&sums);
+    CHECK(kv_has_high_databases(model->kv) == has_high);
     CHECK_EQ(kv_stats(model->kv)->keys, total);
 }
 
@@ -67,7 +74,7 @@ static void change_one(struct model *model, struct prng *prng)
     char room[KEY_ROOM];
     uint32_t database = (uint32_t)prng_below(prng, USED);
     uint32_t name = (uint32_t)prng_below(prng, NAMES);
-    struct slice key = key_of(room, database, name);
+    struct slice key = key_of(room, numbers[database], name);
     uint64_t hash = kv_hash(model->kv, key);
     uint64_t expire_ms = prng_below(prng, 2) == 0 ? 0 : 1000 + prng_below(prng, 1000);
     switch (prng_below(prng, 4)) {
@@ -92,8 +99,8 @@ static void clear_part(struct model *model, struct prng *prng)
     uint32_t database = (uint32_t)prng_below(prng, USED);
     uint32_t bits = (uint32_t)prng_below(prng, 4);
     uint32_t part = (uint32_t)prng_below(prng, UINT64_C(1) << bits);
-    bool is_alone = kv_database(model->kv, database).keys == kv_stats(model->kv)->keys;
-    kv_clear_database(model->kv, database, part, bits);
+    bool is_alone = kv_database(model->kv, numbers[database]).keys == kv_stats(model->kv)->keys;
+    kv_clear_database(model->kv, numbers[database], part, bits);
     for (uint32_t i = 0; i < NAMES; i++) {
         if (is_alone || is_in_part(model, database, i, part, bits)) {
             model->is_there[database][i] = false;
@@ -119,6 +126,44 @@ TEST(counts_and_clears)
         }
     }
     kv_free(model.kv);
+}
+
+TEST(a_table_of_counts_equals_an_array)
+{
+    static uint64_t keys[DATABASES_MAX];
+    struct database_counts counts = { 0 };
+    struct prng prng;
+    prng_init(&prng, 5);
+    for (unsigned step = 0; step < 200000; step++) {
+        /* The table begins dense, and later has gaps. */
+        uint32_t end = step < 1000 ? 8 : DATABASES_MAX;
+        uint32_t database = (uint32_t)prng_below(&prng, end);
+        CHECK_EQ(database_counts_get(&counts, database).keys, keys[database]);
+        keys[database] = prng_chance(&prng, 1, 3) ? step : 0;
+        database_counts_at(&counts, database)->keys = keys[database];
+    }
+    CHECK(counts.capacity < DATABASES_MAX); /* Most databases are empty at any time. */
+    database_counts_free(&counts);
+}
+
+TEST(a_flush_removes_the_pop_records_of_its_database_only)
+{
+    static const uint32_t flushed[] = { 255, 256, 4095, 0, 16 };
+    struct kv *kv = kv_new(SEED);
+    char name[UNSETTLED_KEY_BYTES] = { 0 };
+    struct slice record = slice_make(name, sizeof(name));
+    memcpy(database_mark(name, 0), "{tt}", 4);
+    for (size_t i = 0; i < ARRAY_COUNT(flushed); i++) {
+        database_unsettled_write(name, flushed[i]);
+        kv_put(kv, record, kv_hash(kv, record), slice_from("v"), 0, 1);
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(flushed); i++) {
+        kv_clear_database(kv, flushed[i], 0, 0);
+        database_unsettled_write(name, flushed[i]);
+        CHECK(kv_find(kv, record, kv_hash(kv, record), 0) == NULL);
+        CHECK_EQ(kv_stats(kv)->keys, ARRAY_COUNT(flushed) - 1 - i);
+    }
+    kv_free(kv);
 }
 
 /* A walk for one database passes the others. */

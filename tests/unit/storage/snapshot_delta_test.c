@@ -43,7 +43,7 @@ static void apply(struct kv *kv, uint64_t seed, uint64_t index)
     char text[TEXT_MAX];
     prng_init(&prng, seed << 32 | index);
     uint64_t number = prng_below(&prng, KEYS);
-    char marked[DATABASE_MARK_BYTES + NAME_BYTES];
+    char marked[DATABASE_PREFIX_BYTES_MAX + NAME_BYTES];
     struct slice key = database_key(marked, (uint32_t)(number % 3), name_of(name, number / 3));
     uint64_t hash = kv_hash(kv, key);
     uint64_t expire_ms = prng_chance(&prng, 1, 3) ? 1 + prng_below(&prng, 1000) : KV_NO_EXPIRY;

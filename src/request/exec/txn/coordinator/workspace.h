@@ -6,6 +6,7 @@
 
 #include "db/overlay/remote_key_hooks.h"
 #include "request/exec/txn/coordinator/txn_request.h"
+#include "wire/key_counts_wire.h"
 #include "wire/txn_step_wire.h"
 
 struct runner;
@@ -129,7 +130,7 @@ struct part {
     /* In run/multi_key_read.c, the read position in the results within `resp`. */
     struct wire said;
     /* The partition's number of keys in each database, stored in the workspace's arena. */
-    uint64_t *counts;
+    struct key_counts counts;
     /* The lists of key names that the participant has returned for KEYS
      * (keys_and_dbsize_replies.c).  The array and the names are in the workspace's arena. */
     struct slice *lists;

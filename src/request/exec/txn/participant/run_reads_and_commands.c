@@ -24,6 +24,7 @@
 #include "storage/values/items_large_value.h"
 #include "types/generic/write_memory_estimate.h"
 #include "wire/forward_wire.h"
+#include "wire/key_counts_wire.h"
 
 enum {
     /* Sending one element of a collection takes as long as sending this many bytes. */
@@ -413,7 +414,7 @@ static bool may_match(struct slice *pattern, struct slice key)
  * key, since only a lock rules out that a pending write renews it. */
 static bool run_names(struct running *running, const struct operation *operation)
 {
-    if (operation->number > DATABASES) {
+    if (operation->number > DATABASES_MAX) {
         return false;
     }
     struct slice pattern = operation->text;
@@ -478,9 +479,7 @@ static bool run_one(struct running *running, const struct operation *operation)
             running->results,
             has_changed_after(running->participant->shard, operation->text, operation->number));
     } else if (operation->kind == OPERATION_PARTITION && (has_all || running->scans_keys)) {
-        for (uint32_t database = 0; database < DATABASES; database++) {
-            buffer_append_varint(running->results, kv_database(running->kv, database).keys);
-        }
+        key_counts_write(running->kv, running->results);
     } else if (operation->kind == OPERATION_NAMES && (has_all || running->scans_keys)) {
         return run_names(running, operation);
     } else if (operation->kind == OPERATION_READOUT && has_all) {
@@ -628,10 +627,8 @@ enum job_outcome check_begin(struct participant *participant, struct job *job)
 static bool names_hold(struct shard *shard, const struct job *job, uint64_t count)
 {
     const struct kv *kv = shard->keyspace.partitions[job->partition];
-    for (uint32_t database = 0; database < DATABASES; database++) {
-        count -= kv_database(kv, database).keys;
-    }
-    return count == 0 && !key_is_newer(shard, job->partition, /* entry= */ NULL, job->step.index);
+    return count == kv_client_keys(kv) &&
+           !key_is_newer(shard, job->partition, /* entry= */ NULL, job->step.index);
 }
 
 /* Returns true if the key is unchanged since `index`, and no lock or pending write can change that

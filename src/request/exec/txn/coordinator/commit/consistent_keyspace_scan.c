@@ -91,9 +91,7 @@ static uint64_t keys_listed(const struct workspace *workspace)
     uint64_t keys = 0;
     for (uint32_t i = 0; workspace->lists_count > 0 && i < workspace->parts_count; i++) {
         const struct part *part = workspace->parts[i];
-        for (uint32_t database = 0; part->has_counts && database < DATABASES; database++) {
-            keys += part->counts[database];
-        }
+        keys += part->has_counts ? part->counts.keys : 0;
     }
     return keys * workspace->lists_count;
 }

@@ -201,7 +201,7 @@ void listing_answer(const struct workspace *workspace, struct txn_request *reque
     } else {
         uint64_t keys = 0;
         for (uint32_t i = 0; i < workspace->parts_count; i++) {
-            keys += workspace->parts[i]->counts[database];
+            keys += key_counts_get(&workspace->parts[i]->counts, database);
         }
         reply_integer(&reply, (int64_t)keys);
     }

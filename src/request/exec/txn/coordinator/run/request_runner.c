@@ -85,6 +85,7 @@ static void keyspace_fill(struct keyspace *keyspace, const struct workspace *wor
     keyspace->hash_seed = real->hash_seed;
     keyspace->cluster_version = real->cluster_version;
     keyspace->upgrade_advice = real->upgrade_advice;
+    keyspace->databases = real->databases;
     keyspace->is_lfu = real->is_lfu;
     keyspace->event_classes = real->event_classes;
     keyspace->encodings = real->encodings;

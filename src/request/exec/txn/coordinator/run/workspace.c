@@ -681,7 +681,8 @@ static uint64_t need_partition(struct remote *remote, uint32_t partition, uint32
     }
     remote->is_guessing |= !part->has_counts || needs_names;
     uint64_t here = kv_database(workspace->kvs[partition], database).keys;
-    return part->has_counts && part->counts[database] > here ? part->counts[database] - here : 0;
+    uint64_t all = part->has_counts ? key_counts_get(&part->counts, database) : 0;
+    return all > here ? all - here : 0;
 }
 
 /* ── results ─────────────────────────────────────────────────────────────────────────────────── */
@@ -783,15 +784,10 @@ static void take_names(struct workspace *workspace, struct part *part,
 static void take_counts(struct workspace *workspace, struct part *part, struct slice patterns,
                         struct wire *results)
 {
-    part->counts = arena_alloc(&workspace->arena, DATABASES * sizeof(uint64_t));
+    part->counts = key_counts_read(results, &workspace->arena);
     part->has_counts = true;
-    uint64_t keys = 0;
-    for (uint32_t database = 0; database < DATABASES; database++) {
-        part->counts[database] = wire_number(results);
-        keys += part->counts[database];
-    }
     if (batch_scans_unlocked(part->batch)) {
-        buffer_append_varint(&part->checks, keys);
+        buffer_append_varint(&part->checks, part->counts.keys);
         buffer_append_slice(&part->checks, patterns);
     }
 }
