@@ -61,6 +61,13 @@ static void check_database(const struct kv *kv, uint32_t database)
     const struct kv_table *table = kv_database_table(kv, database);
     kv_table_verify(table);
     CHECK(keys == 0 || table->count <= 6 * (uint64_t)keys);
+    /* The scan of a database with a large share has not used its table. */
+    CHECK(table == &kv->table || table->count == keys);
+    for (uint32_t i = 0; i < keys; i++) {
+        struct slice key = kv_entry_key(all[i]);
+        struct kv_place place = kv_table_find(table, key, kv_hash(kv, key));
+        CHECK(place.bucket != NULL && kv_place_entry(place) == all[i]);
+    }
 }
 
 /* A replica that has loaded the same keys from a snapshot has to give the same answers. */
@@ -154,6 +161,100 @@ TEST(databases_grow_and_shrink)
         }
         check_replica(kv);
     }
+    kv_free(kv);
+}
+
+static void put_names(struct kv *kv, uint32_t database, uint32_t first, uint32_t end)
+{
+    for (uint32_t name = first; name < end; name++) {
+        put(kv, KEY(database, name), 1);
+    }
+}
+
+static void delete_names(struct kv *kv, uint32_t database, uint32_t first, uint32_t end)
+{
+    for (uint32_t name = first; name < end; name++) {
+        struct slice key = KEY(database, name);
+        CHECK(kv_delete(kv, key, kv_hash(kv, key)));
+    }
+}
+
+TEST(the_main_database_changes_while_its_table_is_filled)
+{
+    enum { OWN = 1000, CHANGED = 40 };
+    struct kv *kv = kv_new(SEED);
+    put_names(kv, 0, 0, OWN);
+    /* The filling begins with the first key beyond three quarters, and gets about half way. */
+    put_names(kv, 1, 0, 3 * OWN + 120);
+    put_names(kv, 0, OWN, OWN + CHANGED);
+    delete_names(kv, 0, 0, CHANGED);
+    while (!kv_defrag(kv, &(struct mover){ .reach = MOVE_ALL, .seen_max = UINT64_MAX })) {
+    }
+    for (uint32_t name = CHANGED; name < 2 * CHANGED; name++) {
+        put(kv, KEY(0, name), 200);
+    }
+    CHECK(kv_database_table(kv, 0) == &kv->table);
+    put_names(kv, 2, 0, 100);
+    CHECK(kv_database_table(kv, 0) != &kv->table);
+    check_database(kv, 0);
+    kv_free(kv);
+}
+
+TEST(a_scan_returns_each_key_once_while_tables_come_and_go)
+{
+    enum { OWN = 300, STEP = 150, STEPS = 20 };
+    static const struct kv_entry *found[ALL_ROOM];
+    struct kv *kv = kv_new(SEED);
+    put_names(kv, 0, 0, OWN);
+    uint64_t position = 0, last_hash = 0;
+    uint32_t step = 0, seen = 0, changes = 0;
+    do {
+        bool had_table = kv_database_table(kv, 0) != &kv->table;
+        uint32_t at = step++ % (2 * STEPS);
+        if (at < STEPS) {
+            put_names(kv, 1, at * STEP, (at + 1) * STEP);
+        } else {
+            delete_names(kv, 1, (at - STEPS) * STEP, (at - STEPS + 1) * STEP);
+        }
+        changes += had_table != (kv_database_table(kv, 0) != &kv->table);
+        uint32_t count = kv_scan_database(kv, 0, &position, 7, found, ALL_ROOM);
+        for (uint32_t i = 0; i < count; i++) {
+            struct slice key = kv_entry_key(found[i]);
+            CHECK(kv_hash(kv, key) > last_hash);
+            last_hash = kv_hash(kv, key);
+            seen += database_of(key) == 0;
+        }
+    } while (position != 0);
+    CHECK_EQ(seen, OWN);
+    CHECK(changes >= 3);
+    kv_free(kv);
+}
+
+/* The manual gives these two figures. */
+TEST(the_memory_of_tables_is_counted_and_returned)
+{
+    enum { MANY = 20000 };
+    struct kv *kv = kv_new(SEED);
+    struct kv *alone = kv_new(SEED);
+    put_names(kv, 0, 0, 2 * MANY);
+    put_names(alone, 0, 0, 2 * MANY);
+    uint64_t before = kv_stats(kv)->memory_bytes - kv_allocated_data_bytes(kv);
+    for (uint32_t database = 1; database <= 15; database++) {
+        put_names(kv, database, 0, 1);
+    }
+    uint64_t each = (kv_stats(kv)->memory_bytes - kv_allocated_data_bytes(kv) - before) / 15;
+    CHECK(each >= 250 && each <= 350);
+    for (uint32_t database = 1; database <= 15; database++) {
+        delete_names(kv, database, 0, 1);
+    }
+    CHECK(kv->secondaries == NULL);
+    put_names(kv, 1, 0, MANY);
+    put_names(alone, 0, 2 * MANY, 3 * MANY);
+    each = (kv_stats(kv)->memory_bytes - kv_allocated_data_bytes(kv) -
+            (kv_stats(alone)->memory_bytes - kv_allocated_data_bytes(alone))) /
+           MANY;
+    CHECK(each >= 9 && each <= 13);
+    kv_free(alone);
     kv_free(kv);
 }
 
