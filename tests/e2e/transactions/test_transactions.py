@@ -120,7 +120,7 @@ class Lone(harness.TestCase, Clients):
     def test_what_is_queued_is_bounded(self) -> None:
         with harness.Server() as server, wire.Client(server.port) as client:
             self.assertEqual(client.call("MULTI"), b"OK")
-            keys = ["a"] * (1 << 19)
+            keys = ["a"] * (1 << 21)
             self.assertEqual(client.call("DEL", *keys), b"QUEUED")
             self.assertEqual(client.call("SET", "a", "v"), b"QUEUED")
             self.assertRegex(str(client.call("DEL", *keys)), "too large")
@@ -172,7 +172,7 @@ class Lone(harness.TestCase, Clients):
         count = [("MULTI",), ("INCR", "n"), ("EXEC",)]
         long_key = ("WATCH", "a", "k" * 70000)
         with harness.Server() as server, wire.Client(server.port) as client:
-            for watch in long_key, ("WATCH", *["a"] * (1 << 18)):
+            for watch in long_key, ("WATCH", *["a"] * (1 << 20)):
                 refused, *_, executed = client.pipeline([watch, *count])
                 self.assertIsInstance(refused, wire.Error)
                 self.assertIsNone(executed)

@@ -180,7 +180,7 @@ TEST(request_table)
 
 TEST(too_many_arguments_are_refused_once_and_skipped)
 {
-    struct parse_limits limits = { 2, 100, 99, true };
+    struct parse_limits limits = { 2, 100, 99, true, DATABASES_MIN };
     expect(slice_from("*3\r\n$1\r\na\r\n$0\r\n\r\n$5\r\nPING\n\r\n*2\r\n$1\r\na\r\n$1\r\nb\r\n"),
            &limits, slice_from("[too large](1:a1:b)18more"));
     expect(slice_from("*3\r\n$0\r\n\r\n$0\r\n\r\n$0\r\n\r\n*3\r\n$1\r\na\r\n"), &limits,
