@@ -30,7 +30,7 @@ COLD static void note_pause(struct dispatch *dispatch, uint64_t paused_ns)
                                  "or short of CPU time"));
 }
 
-/* Returns true if a request with many arguments explains why the loop has come back so late. */
+/* Returns true if a request with many arguments may explain why the loop has come back so late. */
 static bool is_within_grace(const struct dispatch *dispatch, uint64_t now_ns)
 {
     uint64_t grace_ns = dispatch->shard->consensus->timing.grace_ms * UINT64_C(1000000);
@@ -41,9 +41,12 @@ void standstill_look(struct dispatch *dispatch, uint64_t now_ns)
 {
     struct standstill *standstill = &dispatch->front->standstill;
     if (UNLIKELY(now_ns > standstill->after_ns) && standstill->after_ns != 0 &&
-        dispatch->members->count > 1 && !is_within_grace(dispatch, now_ns)) {
+        dispatch->members->count > 1) {
+        /* A pause within a grace looks like a long turn, so closes are checked after both. */
         find_closes(dispatch->server);
-        note_pause(dispatch, now_ns - standstill->after_ns + STANDSTILL_NS);
+        if (!is_within_grace(dispatch, now_ns)) {
+            note_pause(dispatch, now_ns - standstill->after_ns + STANDSTILL_NS);
+        }
     }
     *standstill = (struct standstill){ .after_ns = now_ns + STANDSTILL_NS };
 }

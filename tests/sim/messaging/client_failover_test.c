@@ -447,7 +447,7 @@ TEST(a_library_is_held_from_its_first_write_on)
 
 /* ── which input is dropped ──────────────────────────────────────────────────────────────────── */
 
-enum occasion { STANDSTILL, SHORT_STANDSTILL, AFTER_SWITCH, BEFORE_SWITCH };
+enum occasion { STANDSTILL, STANDSTILL_IN_GRACE, SHORT_STANDSTILL, AFTER_SWITCH, BEFORE_SWITCH };
 
 /* The first client has given up its write.  The others send and close on purpose. */
 static void check_closes(enum occasion event, bool drops)
@@ -468,8 +468,11 @@ static void check_closes(enum occasion event, bool drops)
     for (size_t i = 0; i < ARRAY_COUNT(lines); i++) {
         clients[i] = client_at(&scene, at, lines[i][0]);
     }
-    if (event == STANDSTILL || event == SHORT_STANDSTILL) {
-        sim_node_pause(at->node, event == STANDSTILL ? 2 * SECOND : SECOND / 5);
+    if (event == STANDSTILL_IN_GRACE) {
+        timing_ask_grace(at->minidb->cluster.consensus, REQUEST_ARGS_MAX, VERSION_NEWEST);
+    }
+    if (event < AFTER_SWITCH) {
+        sim_node_pause(at->node, event == SHORT_STANDSTILL ? SECOND / 5 : 2 * SECOND);
     } else {
         say(at->client, "FAILOVER\r\n");
     }
@@ -489,6 +492,11 @@ TEST(a_standstill_drops_only_what_was_abandoned)
 {
     check_closes(STANDSTILL, /* drops= */ true);
     check_closes(SHORT_STANDSTILL, /* drops= */ false);
+}
+
+TEST(a_grace_hides_no_standstill)
+{
+    check_closes(STANDSTILL_IN_GRACE, /* drops= */ true);
 }
 
 TEST(a_new_master_drops_only_what_was_abandoned)
