@@ -3,8 +3,6 @@
 millions of arguments."""
 
 import itertools
-import signal
-import time
 from typing import Any
 
 import e2e_path  # noqa: F401
@@ -110,36 +108,19 @@ class OneGroup(harness.TestCase):
             node.start(wait=False)
         self.assertEqual(cluster.ask_until(nodes, "SCARD", "s"), 2)
 
-    def test_the_most_arguments_through_a_follower(self) -> None:
-        nodes = self.nodes()
-        follower = next(node for node in nodes if node is not nodes.leader_of("s"))
-        client = self.enterContext(wire.Client(follower.port))
-        self.assertEqual(ask(client, repeated(("SADD", "s"), "", MOST)), 1)
-        self.assertEqual(ask(client, repeated(("EXEC", MOST - 2, "SADD", "s"), "a", MOST)), [1])
-
 
 class SeveralGroups(OneGroup):
     is_sharded = True
 
 
-class Grace(harness.TestCase):
-    def test_a_leader_with_many_arguments_may_be_silent_but_not_dead(self) -> None:
-        """SIGSTOP stands for a long turn of the loop.  The grace lasts eight seconds."""
-        nodes = self.enterContext(cluster.Quick(3, "--partitions", "16", is_steady=True))
-        leader = nodes.leader_of("s")
-        other = next(node for node in nodes if node is not leader)
-        client = self.enterContext(wire.Client(leader.port))
+class AtTheLimit(harness.TestCase):
+    def test_the_most_arguments_through_a_follower(self) -> None:
+        nodes = self.enterContext(cluster.Cluster(3, "--partitions", "16", is_steady=False,
+                                                  is_sharded=False))
+        follower = next(node for node in nodes if node is not nodes.leader_of("s"))
+        client = self.enterContext(wire.Client(follower.port))
         self.assertEqual(ask(client, repeated(("SADD", "s"), "", MOST)), 1)
-        name = f"n{leader.number}"
-        missed = nodes.missed_leaders()[name]
-        leader.signal(signal.SIGSTOP)
-        time.sleep(1)    # four election timeouts, in which nothing may happen
-        leader.signal(signal.SIGCONT)
-        self.assertEqual(other.command("SADD", "s", "a"), 1)
-        self.assertEqual(nodes.missed_leaders()[name], missed)
-        leader.kill()
-        cluster.await_true("another leader", lambda: nodes.leader_of("s", other) not in
-                           (None, leader))
+        self.assertEqual(ask(client, repeated(("EXEC", MOST - 2, "SADD", "s"), "a", MOST)), [1])
 
 
 class Refusals(harness.TestCase):

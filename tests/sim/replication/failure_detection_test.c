@@ -199,6 +199,75 @@ TEST(a_leader_that_is_cut_off_steps_down_however_busy)
     several_free(&nodes);
 }
 
+/* ── many arguments ──────────────────────────────────────────────────────────────────────────── */
+
+/* A request with so many arguments gets a grace of GRACE_MS, which is renewed for RENEWED_MS. */
+enum { MANY_ARGS = 1 << 20, GRACE_MS = 2048, RENEWED_MS = 4 * GRACE_MS };
+
+/* Returns a cluster whose leader has just answered such a request. */
+static struct several three_in_grace(uint64_t seed, const char *cluster_version)
+{
+    struct several nodes = several_with(
+        seed, 3,
+        (const char *const[]){ "chaos", "yes", "initial-cluster-version", cluster_version, NULL });
+    struct buffer request = { 0 };
+    buffer_printf(&request, "*%d\r\n$6\r\nNOSUCH\r\n", MANY_ARGS);
+    for (uint32_t i = 1; i < MANY_ARGS; i++) {
+        buffer_append_slice(&request, slice_from("$0\r\n\r\n"));
+    }
+    struct machine *leader = nodes.leader;
+    leader->answer.size = 0;
+    size_t sent = 0;
+    for (uint32_t ms = 0; ms < 60000 && !is_whole(&leader->answer); ms++) {
+        sent +=
+            sim_client_send(leader->client, slice_make(request.data + sent, request.size - sent));
+        pass(leader, SECOND / 1000, /* until_answer= */ true);
+    }
+    CHECK(begins(leader->answer.data, "-ERR unknown command"));
+    buffer_free(&request);
+    wait_ms(&nodes, 100);
+    return nodes;
+}
+
+TEST(a_silent_leader_is_replaced_when_its_grace_has_passed)
+{
+    struct several nodes = three_in_grace(8, "0.8");
+    sim_node_pause(nodes.leader->node, 10 * SECOND);
+    uint64_t ms = failover_ms(&nodes, nodes.leader);
+    CHECK(ms >= GRACE_MS && ms < GRACE_MS + 1000);
+    several_free(&nodes);
+}
+
+TEST(a_grace_ends_with_its_renewals_and_needs_the_upgrade)
+{
+    for (uint32_t is_upgraded = 0; is_upgraded < 2; is_upgraded++) {
+        struct several nodes = three_in_grace(9, is_upgraded ? "0.8" : "0.7");
+        wait_ms(&nodes, is_upgraded ? RENEWED_MS : 1);
+        sim_node_pause(nodes.leader->node, 10 * SECOND);
+        CHECK(failover_ms(&nodes, nodes.leader) < 1000);
+        several_free(&nodes);
+    }
+}
+
+TEST(a_leader_that_crashes_loses_its_grace)
+{
+    struct several nodes = three_in_grace(10, "0.8");
+    sim_node_crash(nodes.leader->node, /* power_loss= */ false);
+    CHECK(failover_ms(&nodes, nodes.leader) < 1000);
+    several_free(&nodes);
+}
+
+TEST(a_grace_hides_no_stalled_disk)
+{
+    struct several nodes = three_in_grace(11, "0.8");
+    CHECK(begins(ASK(nodes.leader, "FAULT", "DISK", "DELAY", "9000", "FOR", "9s"), "+OK"));
+    (void)sim_client_send(nodes.first->client, slice_from("SET k v\r\n"));
+    CHECK(failover_ms(&nodes, nodes.leader) < 4000);
+    several_free(&nodes);
+}
+
+/* ── leases ──────────────────────────────────────────────────────────────────────────────────── */
+
 /* That member may vote for another leader so soon after a heartbeat. */
 TEST(a_lease_ends_within_the_shortest_election_timeout_of_all_members)
 {
