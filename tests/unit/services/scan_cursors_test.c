@@ -9,7 +9,7 @@
 #include "test_db.h"
 #include "types/common/scan_request.h"
 
-enum { ITEMS = 40000, PAGES_MAX = 4 * ITEMS };
+enum { ITEMS = 40000, PAGES_MAX = 4 * ITEMS, CROWD = 12 };
 
 /* ── the format ──────────────────────────────────────────────────────────────────────────────── */
 
@@ -63,7 +63,8 @@ static void add(struct scan *scan, const char *name)
     test_db_run(&scan->db, 3, scan->is_of_set ? sadd : set);
 }
 
-/* The keys lie in the first and the last of many partitions, so many share a short cursor. */
+/* The keys lie in the first and the last of many partitions, so many share a short cursor.  The
+ * first CROWD of them share only two, which is more than a page's end takes in one batch. */
 static struct scan *scan_new(bool is_of_set, bool has_overlay)
 {
     struct scan *scan = mem_zalloc(sizeof(*scan));
@@ -82,6 +83,11 @@ static struct scan *scan_new(bool is_of_set, bool has_overlay)
     for (uint32_t i = 0; i < ITEMS; i++) {
         scan->db.keeps_overlay = has_overlay && i >= ITEMS / 2;
         (void)snprintf(name, sizeof(name), "%s:%u", tags[i % 4 == 0], i);
+        for (uint32_t salt = 0;
+             !is_of_set && i < CROWD && keyspace_hash(keyspace, slice_from(name)) >> 48 != 0x1234;
+             salt++) {
+            (void)snprintf(name, sizeof(name), "%s%u:%u", tags[i % 4 == 0], salt, i);
+        }
         add(scan, name);
     }
     return scan;
@@ -127,7 +133,8 @@ static void check_seen(struct scan *scan, uint32_t most)
     memset(scan->seen, 0, sizeof(scan->seen));
 }
 
-static void finish(struct scan *scan, uint64_t cursor)
+/* Returns the number of pages before the last one. */
+static uint32_t finish(struct scan *scan, uint64_t cursor)
 {
     uint32_t pages = 0;
     do {
@@ -135,13 +142,14 @@ static void finish(struct scan *scan, uint64_t cursor)
         CHECK(cursor <= INT32_MAX);
     } while (cursor != 0 && ++pages < PAGES_MAX);
     CHECK_EQ(cursor, 0);
+    return pages;
 }
 
 TEST(short_cursors_return_each_item_once)
 {
     for (uint32_t kind = 0; kind < 3; kind++) {
         struct scan *scan = scan_new(/* is_of_set= */ kind == 0, /* has_overlay= */ kind == 1);
-        finish(scan, 0);
+        CHECK(finish(scan, 0) + 1 < ITEMS); /* Some items share a short cursor. */
         check_seen(scan, 1);
         scan_free(scan);
     }
