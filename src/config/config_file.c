@@ -113,6 +113,24 @@ static bool count_ok(const struct config_option *option, int64_t count, struct b
     return true;
 }
 
+/* The socket's options take any number of words, because files with such lines have to start. */
+static bool is_of_socket(int id)
+{
+    return id == CONFIG_ID_unixsocket || id == CONFIG_ID_unixsocketperm ||
+           id == CONFIG_ID_unixsocketgroup;
+}
+
+/* Returns how many of a line's words stand before its comment.  A lone value is never a comment. */
+static int64_t count_before_comment(const struct slice *words, int64_t count)
+{
+    for (int64_t i = 1; count > 2 && i < count; i++) {
+        if (slice_begins(words[i], "#")) {
+            return i;
+        }
+    }
+    return count;
+}
+
 /* client-output-buffer-limit has no limits for replicas: these are written as none, and the list at
  * the start says so. */
 static void limits_soften(struct reading *reading, struct slice *words, int64_t count)
@@ -176,8 +194,9 @@ static bool value_assign(struct reading *reading, int id, struct slice name, str
         return redis_take(reading, name, value, why);
     }
     const struct config_option *option = config_option_at((enum config_id)id);
+    bool has_no_socket = id == CONFIG_ID_unixsocket && value.size == 0;
     /* Another number of databases has always marked a file as Redis's, and data depends on that. */
-    reading->is_redis |= (option->flags & CONFIG_OF_REDIS) != 0 ||
+    reading->is_redis |= ((option->flags & CONFIG_OF_REDIS) != 0 && !has_no_socket) ||
                          (id == CONFIG_ID_databases && !slice_equal_nocase(value, option->initial));
     bool is_in_vain =
         (option->flags & CONFIG_IGNORED) != 0 && !slice_equal_nocase(value, option->initial);
@@ -193,7 +212,9 @@ static bool words_assign(struct reading *reading, struct slice *words, int64_t c
     } else {
         const struct config_option *option = config_option_at((enum config_id)id);
         buffer_printf(why, "%s: ", option->name);
-        if (!count_ok(option, count - 1, why)) {
+        if (is_of_socket(id)) {
+            count = count_before_comment(words, count);
+        } else if (!count_ok(option, count - 1, why)) {
             return false;
         }
         if (option->kind == CONFIG_OUTPUT_LIMIT) {

@@ -202,4 +202,24 @@ TEST(included_files_stand_in_the_lines_place)
     CHECK(chdir(before) == 0 && rmdir(home) == 0);
 }
 
+TEST(lines_of_the_socket_may_have_comments_and_spaces)
+{
+    struct config config;
+    struct buffer error = { 0 };
+    CHECK(parse("unixsocketperm\nunixsocket /run/r.sock # for PHP\nunixsocketperm 770 #group\n"
+                "unixsocketgroup domain users\n",
+                &config, &error));
+    check_text(config.unixsocket, "/run/r.sock");
+    check_text(config.unixsocketperm, "770");
+    check_text(config.unixsocketgroup, "domain users");
+    buffer_free(&error);
+    config_deinit(&config);
+}
+
+TEST(an_empty_unixsocket_does_not_turn_the_log_on)
+{
+    CHECK(!appendonly("unixsocket \"\"\nappendonly no\n"));
+    CHECK(appendonly("unixsocket /run/r.sock\nappendonly no\n"));
+}
+
 TEST_MAIN
