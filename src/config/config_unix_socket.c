@@ -17,8 +17,7 @@ bool config_needs_unix_socket(const struct config *config)
 
 bool config_has_tcp_clients(const struct config *config)
 {
-    return !config_needs_unix_socket(config) || config->slot_port != 0 ||
-           config->sentinel_port != 0 || config->replica_port != 0;
+    return !config_needs_unix_socket(config) || config->slot_port != 0 || config->replica_port != 0;
 }
 
 const char *config_unix_socket(const struct config *config, struct io_unix_options *out)
@@ -44,18 +43,31 @@ bool config_unix_socket_ok(const struct config *config, struct buffer *error)
     }
     struct io_unix_options options;
     const char *trouble = config_unix_socket(config, &options);
-    if (trouble == NULL && config->sentinel_port != 0) {
-        trouble = "sentinel-port: needs port or tls-port, since a Sentinel cannot name a socket";
-    }
-    if (trouble == NULL && config->announce_port != 0) {
-        trouble = "announce-port: needs port";
-    }
     buffer_append_text(error, trouble != NULL ? trouble : "");
     return trouble == NULL;
 }
 
+/* Turns off the options that would name a client port, for a node that has none. */
+static void port_options_drop(struct config *config)
+{
+    if (config->sentinel_port != 0) {
+        buffer_append_text(&config->warnings,
+                           "sentinel-port stays closed, since a Sentinel cannot name a socket; "
+                           "set port or tls-port\n");
+        config->sentinel_port = 0;
+        config->announce_sentinel_port = 0;
+    }
+    if (config->announce_port != 0) {
+        buffer_append_text(&config->warnings, "announce-port has no effect without a port\n");
+        config->announce_port = 0;
+    }
+}
+
 void config_unix_socket_settle(struct config *config)
 {
+    if (config_needs_unix_socket(config)) {
+        port_options_drop(config);
+    }
     char *digits = config->unixsocketperm;
     size_t zeros = strspn(digits, "0");
     zeros -= zeros > 0 && digits[zeros] == '\0';

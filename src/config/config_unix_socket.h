@@ -19,5 +19,5 @@ MUST_USE const char *config_unix_socket(const struct config *config, struct io_u
 /* Checks that a node which needs its socket can have one.  Otherwise appends why to `error`. */
 MUST_USE bool config_unix_socket_ok(const struct config *config, struct buffer *error);
 /* Writes unixsocketperm without leading zeros, as Redis shows it.  Warns of wrong options for a
- * socket that the node can do without. */
+ * socket that the node can do without, and turns off those that need a port which it lacks. */
 void config_unix_socket_settle(struct config *config);

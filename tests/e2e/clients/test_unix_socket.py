@@ -235,7 +235,13 @@ class WithoutPort(Case):
         self.assertEqual(run(*check).returncode, 0)
         for option in "--slot-port", "--replica-port", "--port":
             self.assertIn("there is no password", run(*check, option, 7000).stderr)
-        self.refuses("sentinel-port: needs port", "--sentinel-port", harness.free_port())
+
+    def test_options_that_need_a_port_are_warnings(self):
+        server = self.portless("--sentinel-port", str(harness.free_port()), "--announce-port", "7",
+                               "--announce-sentinel-port", "8")
+        self.assertEqual(tcp_ports(server.process), set())
+        self.assertIn("sentinel-port stays closed", server.log())
+        self.assertIn("announce-port has no effect", server.log())
 
     def test_it_is_plain_beside_a_tls_port(self):
         authority, port = certificates.Authority(f"{self.home}/tls"), harness.free_port()
