@@ -12,6 +12,7 @@
 #include <grp.h>
 #include <libgen.h>
 #include <poll.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -91,25 +92,66 @@ static int stale_remove(const struct sockaddr_un *address)
     return error == 0 || error == EAGAIN || error == EPROTOTYPE ? -EADDRINUSE : -error;
 }
 
+/* Sets the mode of a file that was opened with O_PATH, which fchmod refuses.  Only a machine
+ * without /proc has to trust the path. */
+static int mode_set(int handle, const char *path, mode_t mode)
+{
+    char link[sizeof("/proc/self/fd/") + TEXT_I64_BYTES_MAX];
+    (void)snprintf(link, sizeof(link), "/proc/self/fd/%d", handle);
+    return chmod(link, mode) == 0 || (errno == ENOENT && chmod(path, mode) == 0) ? 0 : -errno;
+}
+
+/* Notes which file the bound socket has, and gives it its group and mode.  Whoever may write to the
+ * directory may have put a link there meanwhile, so this works on a descriptor of a socket. */
+static int file_claim(struct io_unix_file *file, gid_t group, mode_t mode)
+{
+    struct stat about;
+    int handle = open(file->address.sun_path, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    if (handle < 0) {
+        return -errno;
+    }
+    int status = fstat(handle, &about) != 0 ? -errno : S_ISSOCK(about.st_mode) ? 0 : -ENOTSOCK;
+    if (status == 0) {
+        file->device = about.st_dev;
+        file->inode = about.st_ino;
+    }
+    if (status == 0 && group != GROUP_UNCHANGED &&
+        fchownat(handle, "", (uid_t)-1, group, AT_EMPTY_PATH) != 0) {
+        status = -errno;
+    }
+    if (status == 0 && mode != 0) {
+        status = mode_set(handle, file->address.sun_path, mode);
+    }
+    (void)close(handle);
+    return status;
+}
+
+/* Removes the file unless another one has taken its place.  If that fails, the next start finds a
+ * stale socket. */
+static void file_unlink(const struct io_unix_file *file)
+{
+    struct stat about;
+    if (lstat(file->address.sun_path, &about) == 0 && about.st_dev == file->device &&
+        about.st_ino == file->inode) {
+        (void)unlink(file->address.sun_path);
+    }
+}
+
 /* Creates the file and listens.  Nobody can connect before the file has its group and mode, because
  * listening comes last. */
 static int file_create(int fd, struct io_unix_file *file, gid_t group, mode_t mode)
 {
-    const char *path = file->address.sun_path;
-    struct stat about;
     if (bind(fd, (const struct sockaddr *)&file->address, sizeof(file->address)) != 0) {
         return -errno;
     }
-    if (lstat(path, &about) != 0 ||
-        (group != GROUP_UNCHANGED && lchown(path, (uid_t)-1, group) != 0) ||
-        (mode != 0 && chmod(path, mode) != 0) || listen(fd, IO_LISTEN_BACKLOG) != 0) {
-        int error = errno;
-        (void)unlink(path);
-        return -error;
+    int status = file_claim(file, group, mode);
+    if (status == 0 && listen(fd, IO_LISTEN_BACKLOG) != 0) {
+        status = -errno;
     }
-    file->device = about.st_dev;
-    file->inode = about.st_ino;
-    return 0;
+    if (status < 0) {
+        file_unlink(file);
+    }
+    return status;
 }
 
 int io_make_unix_listener(const struct io_unix_options *options, struct io_unix_file **out_file)
@@ -144,11 +186,8 @@ int io_make_unix_listener(const struct io_unix_options *options, struct io_unix_
 
 void io_unix_file_remove(struct io_unix_file *file)
 {
-    struct stat about;
-    if (file != NULL && lstat(file->address.sun_path, &about) == 0 &&
-        about.st_dev == file->device && about.st_ino == file->inode) {
-        /* If this fails, the next start finds a stale socket. */
-        (void)unlink(file->address.sun_path);
+    if (file != NULL) {
+        file_unlink(file);
     }
     mem_free(file);
 }
