@@ -488,10 +488,15 @@ static bool databases_may_be(const struct cluster *cluster, uint64_t count, stru
     return true;
 }
 
-/* Of the settings, a standalone node has only the count of databases. */
+/* Of the settings, a standalone node has only the count of databases.  A member also seems to be
+ * standalone while it loads its data, and the meta file belongs to the recovery until then. */
 static enum host_change settings_set_alone(struct cluster *cluster,
                                            const struct roster_change *change, struct buffer *error)
 {
+    struct node *node = OWNER_OF(cluster, struct node, cluster);
+    if (node->loading != NULL) {
+        return refused(error, "LOADING minidb is loading the dataset in memory");
+    }
     if (change->settings_count != 1 || change->settings[0].setting != SETTING_DATABASES ||
         change->texts.redeliver.is_set || change->texts.independent.is_set) {
         return refused(
@@ -504,7 +509,7 @@ static enum host_change settings_set_alone(struct cluster *cluster,
     if (count > database_count(cluster) && database_count_raise_alone(cluster, count) < 0) {
         return refused(error, "ERR the meta file cannot be written; see the log");
     }
-    host_databases_follow(OWNER_OF(cluster, struct node, cluster));
+    host_databases_follow(node);
     return HOST_CHANGE_DONE;
 }
 

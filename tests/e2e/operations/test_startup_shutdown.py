@@ -121,7 +121,7 @@ class Loading(harness.TestCase):
             self.assertEqual(server.stop(), 0)
             standstill, starting = self.begin(server)
             for words in (["GET", "key:1"], ["SET", "key:1", "x"], ["DBSIZE"], ["FLUSHALL"],
-                          ["BGSAVE"]):
+                          ["BGSAVE"], ["CONFIG", "SET", "CLUSTER", "databases", "32"]):
                 self.assertIn(b"-LOADING ", server.command(*words), words)
             self.assertEqual(server.command("ECHO", "here"), b"here")
             self.assertIn(b"\nloading:1\r\n", server.command("INFO"))
@@ -196,6 +196,7 @@ class Loading(harness.TestCase):
             await_true("it says that it loads",
                        lambda: nodes[2].command("GET", "key:1").startswith("LOADING"))
             self.assertIn("loading:1\r\n", nodes[2].command("INFO", "persistence"))
+            self.assertIn("LOADING", nodes[2].command("CONFIG", "SET", "CLUSTER", "databases", 32))
             for i in range(50):
                 self.assertEqual(nodes[0].command("INCR", f"key:{i}"), i + 1)
             standstill.release()
