@@ -85,6 +85,14 @@ static struct kv_table *table_add(struct kv *kv, uint32_t database)
     return table;
 }
 
+static void list_free(struct kv *kv)
+{
+    kv->stats.memory_bytes -= list_bytes(kv->secondaries);
+    mem_free(kv->secondaries->items);
+    mem_free(kv->secondaries);
+    kv->secondaries = NULL;
+}
+
 /* Gives up the database's table, and the list with the last one. */
 static void table_drop(struct kv *kv, uint32_t database)
 {
@@ -99,10 +107,7 @@ static void table_drop(struct kv *kv, uint32_t database)
     all->count -= 1;
     memmove(&all->items[at], &all->items[at + 1], (all->count - at) * sizeof(*all->items));
     if (all->count == 0) {
-        kv->stats.memory_bytes -= list_bytes(all);
-        mem_free(all->items);
-        mem_free(all);
-        kv->secondaries = NULL;
+        list_free(kv);
     }
 }
 
@@ -233,8 +238,12 @@ void kv_database_tables_remove(struct kv *kv, const struct kv_entry *entry, uint
 
 void kv_database_tables_clear(struct kv *kv)
 {
-    while (kv->secondaries != NULL) {
-        table_drop(kv, kv->secondaries->items[kv->secondaries->count - 1].database);
+    if (kv->secondaries != NULL) {
+        /* Even the small tables are freed later, because a node may have a million of them. */
+        for (uint32_t i = 0; i < kv->secondaries->count; i++) {
+            kv_table_detach(kv, kv->secondaries->items[i].table);
+        }
+        list_free(kv);
     }
     kv->main_database = 0;
 }

@@ -27,7 +27,7 @@ const struct kv_table *kv_database_table(const struct kv *kv, uint32_t database)
  * entry must not have been freed yet. */
 void kv_database_tables_add(struct kv *kv, struct kv_entry *entry, uint64_t hash);
 void kv_database_tables_remove(struct kv *kv, const struct kv_entry *entry, uint64_t hash);
-/* Gives up all secondary tables.  kv_reclaim frees the large ones. */
+/* Gives up all secondary tables.  kv_reclaim frees them. */
 void kv_database_tables_clear(struct kv *kv);
 
 /* An entry's place in a secondary table.  `place.bucket` is NULL if it has none. */

@@ -258,6 +258,22 @@ TEST(the_memory_of_tables_is_counted_and_returned)
     kv_free(kv);
 }
 
+TEST(a_flush_leaves_the_tables_of_many_databases_for_later)
+{
+    struct kv *kv = kv_new(SEED);
+    uint64_t empty = kv_stats(kv)->memory_bytes;
+    for (uint32_t database = 0; database < DATABASES_MAX; database++) {
+        put(kv, KEY(database, 0), 1);
+    }
+    uint64_t full = kv_stats(kv)->memory_bytes;
+    kv_clear(kv);
+    CHECK(kv_reclaim(kv, 100));
+    CHECK(kv_stats(kv)->memory_bytes > full - full / 4);
+    reclaim(kv);
+    CHECK(kv_stats(kv)->memory_bytes < empty + full / 100);
+    kv_free(kv);
+}
+
 TEST(a_database_that_is_alone_has_no_second_table)
 {
     for (uint32_t database = 0; database < 2; database++) {
