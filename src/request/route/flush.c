@@ -61,8 +61,8 @@ struct flushing {
     struct answer_taker taker;
     enum flush_phase phase;
     uint32_t database, counted;
-    /* The number of databases when the flush began. */
-    uint32_t databases;
+    /* The number of databases when the flush began, and the first one to count after its own. */
+    uint32_t databases, first_other;
     /* The number of keys counted so far. */
     uint64_t keys;
     /* The error reply in RESP3, in the phase FLUSH_FAILED. */
@@ -76,6 +76,30 @@ struct flushing {
 };
 
 /* ── counting ────────────────────────────────────────────────────────────────────────────────── */
+
+/* Returns the next database to count, in a circle that leaves out the flushed one. */
+static uint32_t other_after(const struct flushing *flushing, uint32_t database)
+{
+    uint32_t next = (database + 1) % flushing->databases;
+    return next != flushing->database ? next : (next + 1) % flushing->databases;
+}
+
+/* Returns another database that has keys in this node's replicas, or else any other.  To begin with
+ * it saves a round trip for each of the empty ones, of which there may be thousands. */
+static uint32_t other_with_keys(const struct keyspace *keyspace, const struct flushing *flushing)
+{
+    uint32_t found = flushing->database;
+    struct database_counts counts = { 0 };
+    for (uint32_t i = 0; i < keyspace->count && found == flushing->database; i++) {
+        kv_databases_add(keyspace->partitions[i], &counts);
+        for (uint32_t at = 0; at < counts.count && found == flushing->database; at++) {
+            uint32_t database = counts.items[at].database;
+            found = database < flushing->databases ? database : found;
+        }
+    }
+    database_counts_free(&counts);
+    return found != flushing->database ? found : other_after(flushing, found);
+}
 
 /* Handles a DBSIZE reply, and decides how to flush.  The flushed database is counted first, and
  * then the other databases until one has keys. */
@@ -100,11 +124,11 @@ static void count_take(struct answer_taker *taker, struct slice resp)
     }
     bool is_own = flushing->counted == flushing->database;
     flushing->keys += (uint64_t)keys;
-    flushing->counted = (flushing->counted + 1) % flushing->databases;
+    flushing->counted = is_own ? flushing->first_other : other_after(flushing, flushing->counted);
     if (!is_own && keys > 0) {
         flushing->phase = FLUSH_IN_STEPS;
     } else if (flushing->keys <= thresholds.atomic_flush_keys ||
-               flushing->counted == flushing->database) {
+               (!is_own && flushing->counted == flushing->first_other)) {
         flushing->phase = FLUSH_AT_ONCE;
     } else {
         flushing->phase = FLUSH_TO_COUNT;
@@ -283,6 +307,7 @@ static bool flush_takes(struct dispatch *dispatch, const struct request *whole)
         .counted = database,
         .databases = shard->keyspace.databases,
     };
+    flushing->first_other = other_with_keys(&shard->keyspace, flushing);
     dispatch->flushings = flushing;
     conn_await_answers(whole->conn);
     /* The flush begins in the next call of flush_resume. */

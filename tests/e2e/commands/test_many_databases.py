@@ -137,8 +137,8 @@ class Count(harness.TestCase):
 
 
 class Commands(harness.TestCase):
-    def compare(self, port, rounds):
-        redis = self.enterContext(redis_server(*ALL))
+    def compare(self, port, rounds, peer="redis-7.0"):
+        redis = self.enterContext(sources.Source(peer, *ALL))
         rng = random.Random(1)
         with wire.Client(port) as ours, wire.Client(redis.port) as theirs:
             for _ in range(rounds):
@@ -158,6 +158,14 @@ class Commands(harness.TestCase):
             server.stop()
             server.start()
             self.assertEqual(contents(server.port), contents(redis.port))
+
+    def test_one_node_answers_as_valkey_does(self):
+        self.compare(self.enterContext(harness.Server(*ALL, "--appendfsync", "no")).port, 1000,
+                     "valkey-9.1")
+
+    def test_one_node_answers_as_redis_8_does(self):
+        self.compare(self.enterContext(harness.Server(*ALL, "--appendfsync", "no")).port, 1000,
+                     "redis-8.8")
 
     def test_several_groups_answer_as_redis_does(self):
         nodes = self.enterContext(cluster.Cluster(3, *ALL, "--partitions", "16", "--groups", "4",
@@ -183,6 +191,51 @@ class Commands(harness.TestCase):
                              [b"set", b"expire", b"expired"])
             self.assertIsNone(waiter.pipeline([("MULTI",), ("EXEC",)])[1])
             self.assertEqual(client.call("CLIENT", "LIST", "DB", db).count(b" db=%d " % db), 2)
+
+    def test_tracking(self):
+        """As in Redis, a write invalidates the key's name, whichever database it was read in."""
+        server = self.enterContext(harness.Server(*ALL))
+        listener, reader, writer = (self.enterContext(wire.Client(server.port)) for _ in range(3))
+        reader.call("CLIENT", "TRACKING", "ON", "REDIRECT", listener.call("CLIENT", "ID"))
+        listener.call("SUBSCRIBE", "__redis__:invalidate")
+        for db, other in ((16, 16), (255, 0), (256, 4095)):
+            for key, words in ((b"plain", ("GET", "plain")),
+                               (b"read", ("EVAL", "return redis.call('GET', 'read')", 0))):
+                reader.pipeline([("SELECT", db), words])
+                writer.pipeline([("SELECT", other), ("SET", key, db)])
+                self.assertEqual(listener.reply()[2], [key])
+        writer.call("FLUSHDB")
+        self.assertIsNone(listener.reply()[2])
+
+    def test_eviction(self):
+        server = self.enterContext(harness.Server(*ALL, "--appendfsync", "no", "--maxmemory",
+                                                  "64mb", "--maxmemory-policy", "allkeys-lru"))
+        high, value = (16, 255, 256, 4095), "v" * 10000
+        with wire.Client(server.port) as client:
+            for first in range(0, 3000, 50):
+                for db in high:
+                    sets = [("SET", i, value) for i in range(first, first + 50)]
+                    client.pipeline([("SELECT", db), *sets])
+            client.call("CONFIG", "SET", "maxmemory", 0)
+
+            def left(db):
+                _, size, names = client.pipeline([("SELECT", db), ("DBSIZE",), ("KEYS", "*")])
+                return size if size == len(names) == client.call("EXISTS", *range(3000)) else None
+            for db in high:
+                harness.await_true("some keys are left, and are counted",
+                                   lambda db=db: left(db) in range(1, 2500))
+
+    def test_a_large_flush_does_not_count_each_empty_database(self):
+        nodes = self.enterContext(cluster.Cluster(3, *ALL, "--partitions", "16", "--groups", "4",
+                                                  "--appendfsync", "no"))
+        large = ("MSET", *(word for i in range(20000) for word in (i, "v")))
+        sources.send(nodes[0].port, [("SET", "k", "v"), ("SELECT", 16), large])
+        harness.await_true("all have the keys", lambda: all(
+            "keys_held:20001" in node.command("INFO", "everything") for node in nodes))
+        sources.send(nodes[0].port, [("SELECT", 16), ("FLUSHDB",)])
+        self.assertEqual(counts(nodes[0].port), [(b"0", b"1", b"0")])
+        calls = re.search(r"cmdstat_dbsize:calls=(\d+)", nodes[0].command("INFO", "commandstats"))
+        self.assertLess(int(calls[1]), 16)
 
 
 class Users(harness.TestCase):
