@@ -95,6 +95,14 @@ class Library(harness.TestCase):
                              "against a key holding the wrong kind of value\n")
             self.assertEqual(self.output("counter", node, "a", 3), "a is 5\n")
 
+    def test_high_databases(self):
+        compile_c(os.path.join(harness.ROOT, "tests", "e2e", "clients", "databases.c"),
+                  f"-L{self.home}", "-lminidb", "-o", os.path.join(self.home, "databases"))
+        with harness.Server("--databases", "257") as server:
+            node = f"127.0.0.1:{server.port}"
+            self.assertEqual(self.output("databases", node, 16, 257, 255, 256),
+                             "key:16 in 16\nno database 257\nkey:255 in 255\nkey:256 in 256\n")
+
     def test_redis(self):
         with harness.Server(kind="redis") as server:
             self.assertEqual(self.output("pipeline", f"127.0.0.1:{server.port}", 1000),

@@ -176,6 +176,25 @@ TEST(flushes_of_high_databases_are_merged)
     merge_free(merge);
 }
 
+TEST(high_flushes_need_no_low_one)
+{
+    struct merge *merge = merge_new(1, 0);
+    struct commit commit;
+    struct buffer bytes = { 0 };
+    struct database_set flushed = { 0 };
+    database_set_add(&flushed, 16);
+    size_t begun = change_begin(&bytes);
+    uint32_t flags = change_write_flushes(&bytes, &flushed);
+    change_end(&bytes, begun, &(struct change_record){ .stamp = 5, .flags = flags });
+    CHECK(merge_add(merge, 0, buffer_slice(&bytes), &(struct change_marks){ 5, 5 }));
+    CHECK(merge_next(merge, 5, &commit) && commit.count == 3);
+    CHECK(slice_equal(commit.commands,
+                      slice_from("*2\r\n$6\r\nSELECT\r\n$2\r\n16\r\n*1\r\n$7\r\nFLUSHDB\r\n"
+                                 "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n")));
+    buffer_free(&bytes);
+    merge_free(merge);
+}
+
 TEST(a_large_commit_takes_at_most_three_times_its_size)
 {
     enum { SIZE = (1 << 20) + 1 };
