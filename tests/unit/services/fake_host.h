@@ -122,9 +122,11 @@ struct conn *server_find_conn(struct server *server, uint64_t id)
     return conn;
 }
 
-void conn_close_after_reply(struct conn *conn)
+bool conn_close_after_reply(struct conn *conn)
 {
+    bool was_open = !conn->is_closing;
     conn->is_closing = true;
+    return was_open;
 }
 
 void conn_kill(struct conn *conn)
