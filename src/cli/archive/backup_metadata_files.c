@@ -179,7 +179,7 @@ bool sidecars_save(struct cli_node_pool *nodes, struct cli_conn *conn, const cha
     }
     bool is_good = config_sync_settings_read(server, &text, &why);
     if (is_good && text.size == 0) {
-        warn_left_out("settings", "+config|get", why);
+        warn_left_out("settings", "CONFIG and the right +config|get", why);
     } else if (is_good) {
         is_good = file_write(dir, "settings", &text, error);
     }

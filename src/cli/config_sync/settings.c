@@ -185,18 +185,33 @@ static bool is_exceeded(const struct setting *setting)
            text_to_u64(setting->ours, &ours) && ours >= theirs;
 }
 
+/* Returns the value that the target should get.  A Redis may have more databases than minidb. */
+static struct slice value_within_limits(struct slice name, struct slice value)
+{
+    _Static_assert(DATABASES_MAX == 4096, "the text below names it");
+    uint64_t count = 0;
+    bool is_too_high = slice_equal(name, slice_from("databases")) && text_to_u64(value, &count) &&
+                       count > DATABASES_MAX;
+    return is_too_high ? slice_from("4096") : value;
+}
+
 /* Compares the source's settings with the target's, and writes the differences if `writes` is set.
  * An import skips notify-keyspace-events here, because it merges those flags elsewhere
  * (cli/import/cli_users_and_settings.h). */
 static bool pass(struct config_sync *config_sync, struct slice theirs, bool writes)
 {
     struct buffer ours = { 0 };
-    struct slice ignored;
-    bool is_good =
-        theirs.size == 0 || config_sync_settings_read(config_sync->target, &ours, &ignored);
+    struct slice why = slice_from("");
+    bool is_good = theirs.size == 0 || config_sync_settings_read(config_sync->target, &ours, &why);
+    if (is_good && slice_begins(why, "ERR unknown command")) {
+        config_sync_say(config_sync,
+                        "not taken: the settings, because the target has no command CONFIG");
+        config_sync->refusals += writes && config_sync->with_settings;
+        theirs.size = 0;
+    }
     for (struct slice line; is_good && cli_line_next(&theirs, &line);) {
         struct setting setting = { .name = cli_word_next(&line) };
-        setting.value = line;
+        setting.value = value_within_limits(setting.name, line);
         setting.ours = slice_from("");
         (void)value_find(buffer_slice(&ours), setting.name, &setting.ours);
         if ((ours.size > 0 && slice_equal(setting.value, setting.ours)) || is_exceeded(&setting) ||

@@ -608,13 +608,14 @@ static const char *usual_value(const struct checker *checker, const char *name)
 static const char *advice_to_adopt(struct checker *checker, const char *name, const char *value)
 {
     static const char fixed[] =
-        "strong-reads heartbeat-ms election-timeout-ms enable-debug-command chaos";
+        "strong-reads heartbeat-ms election-timeout-ms enable-debug-command chaos databases";
     static const char risky[] =
         "appendfsync=everysec appendfsync=no strong-reads=lease strong-reads=local chaos=yes "
         "maxmemory=0 tls-cluster=no tls-cluster=optional tls-auth-clients=no "
         "tls-auth-clients=optional enable-debug-command=yes auto-upgrade=yes";
     if (strcmp(name, "rename-command") == 0) {
-        return "Give all nodes the same `rename-command` lines, and restart those that change.";
+        return "Give all nodes the same `rename-command` lines, and restart those that change "
+               "(docs/operations/SECURITY.md).";
     }
     if (doctor_is_listed(risky, SAY("%s=%s", name, value)) ||
         (strcmp(name, "maxmemory-policy") == 0 && strcmp(value, "noeviction") != 0)) {

@@ -37,6 +37,7 @@ static const enum config_id alike[] = {
     CONFIG_ID_request_timeout,
     CONFIG_ID_strong_reads,
     CONFIG_ID_sentinel_master_name,
+    CONFIG_ID_databases,
     CONFIG_ID_client_list,
     CONFIG_ID_slot_port_per_node,
     CONFIG_ID_heartbeat_ms,

@@ -313,6 +313,11 @@ class Copies(harness.TestCase):
         self.cli(target, "import", "--with-settings", redis.address)
         self.assertEqual(count(target), 1025)
 
+    def test_an_import_takes_as_many_databases_as_there_can_be(self):
+        redis, target = self.enterContext(redis_server("--databases", "5000")), self.server()
+        self.cli(target, "import", "--with-settings", redis.address)
+        self.assertEqual(count(target), 4096)
+
     def test_an_import_follows_redis(self):
         redis, target = self.enterContext(redis_server(*ALL)), self.server()
         with Tool("-p", target.port, "import", "--follow", redis.address, env=self.env) as tool:

@@ -253,6 +253,10 @@ class Behind(Case):
                                                 f"127.0.0.1:{source.port}")[1])
         self.assertIn("no command STANDBY", cli(target.port, "restore", backup)[1])
         self.assertEqual(target.command("GET", "k"), b"1")
+        self.assertEqual(cli(target.port, "backup", f"{backup}-1")[0], 0)
+        said = cli(source.port, "restore", "--replace", f"{backup}-1")[1]
+        self.assertIn("the target has no command CONFIG", said)
+        self.assertNotIn("--with-settings", said)
         blind, _ = self.start(*flags(("shards", "")))
         self.assertIn("SHARDS", cli(blind.port, "backup", f"{backup}-2")[1])
 
