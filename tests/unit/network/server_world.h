@@ -46,6 +46,12 @@ int io_listen(struct io *io, const char *host, uint16_t port, void *owner,
     return 0;
 }
 
+int io_listen_unix(struct io *io, const struct io_unix_options *options, void *owner,
+                   struct io_socket **out_socket)
+{
+    return io_listen(io, options->path, /* port= */ 0, owner, out_socket);
+}
+
 void io_socket_own(struct io *io, struct io_socket *socket, void *owner)
 {
     (void)io;

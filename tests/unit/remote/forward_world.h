@@ -591,6 +591,11 @@ struct conn *asker_conn(const struct asker *asker)
 }
 
 /* So that asker_drops sees every wait. */
+void request_ask_grace(struct dispatch *dispatch, uint64_t argc)
+{
+    (void)dispatch, (void)argc;
+}
+
 bool request_is_deserted(const struct request *request)
 {
     (void)request;
