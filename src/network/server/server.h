@@ -399,8 +399,8 @@ struct conn_login {
 /* What the client has chosen, and an EXEC that fails takes back
  * (answer/failed_exec_client_rollback.h). */
 struct conn_settings {
-    enum consistency consistency; /* CONSISTENCY command; DEFAULT: the node's */
-    uint16_t database;            /* SELECT */
+    enum consistency consistency : 8; /* CONSISTENCY command; DEFAULT: the node's */
+    uint16_t database;                /* SELECT */
     bool no_evict, no_touch, read_only;
     struct buffer name, lib_name, lib_version; /* owned */
 };
