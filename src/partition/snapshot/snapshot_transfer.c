@@ -712,6 +712,8 @@ bool snapshot_transfers_stop(struct snapshot_transfers *transfers)
 void snapshot_transfers_go_on(struct snapshot_transfers *transfers)
 {
     transfers->is_stopping = false;
+    transfers->layout_sequence = aof_recorded(transfers->shard->aof);
+    aof_sync_recorded(transfers->shard->aof);
 }
 
 bool snapshot_transfers_has_work(const struct snapshot_transfers *transfers)

@@ -246,6 +246,8 @@ struct snapshot_transfers {
     uint32_t repair_turn;
     /* While this is set, no fetch job begins except for the meta group. */
     bool is_stopping;
+    /* The last AOF record of the newest split or merge since the start, or 0. */
+    uint64_t layout_sequence;
     struct sending sendings[TRANSFERS_MAX];
     /* The index of the sending that gets the first turn at the rate limiter. */
     uint32_t sending_turn;

@@ -53,10 +53,19 @@ static uint32_t job_free_place(const struct snapshot_transfers *transfers)
     return at;
 }
 
+/* Returns true if the newest split or merge is synced to the log.  A snapshot file names its
+ * layout, and recovery follows the newest one that it finds.  If the file got ahead of the log, the
+ * node would start among the new groups without the records that hand its partitions to them. */
+static bool is_layout_durable(const struct snapshot_transfers *transfers)
+{
+    return aof_synced(transfers->shard->aof) > transfers->layout_sequence;
+}
+
 static bool may_begin(const struct snapshot_transfers *transfers, const struct replica *replica)
 {
     return !replica->is_purging && !replica->is_repairing &&
-           (!transfers->is_stopping || replica->group == GROUP_META);
+           (replica->group == GROUP_META ||
+            (!transfers->is_stopping && is_layout_durable(transfers)));
 }
 
 /* Returns the index of the oldest snapshot request that can begin, or wanted_count if none can.

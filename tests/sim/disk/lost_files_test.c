@@ -3,6 +3,7 @@
  */
 #include "support/corrupt_log.h"
 
+#include "partition/snapshot/snapshot_transfer.h"
 #include "storage/wal/aof_reader.h"
 
 static void crash(const struct several *nodes, struct machine *machine)
@@ -36,8 +37,8 @@ TEST(a_partition_whose_snapshots_are_gone_does_not_start_empty)
     several_free(&nodes);
 }
 
-/* With a relaxed appendfsync a power loss may leave this: the log ends before the split, and only
- * the snapshots of other groups tell of it.  The old group's log has changed k all the same. */
+/* An earlier release or a damaged log may leave this: the log ends before the split, and only the
+ * snapshots of other groups tell of it.  The old group's log has changed k all the same. */
 TEST(a_partition_stands_where_its_former_group_has_left_it)
 {
     struct several nodes = several_new(2, 3);
@@ -70,6 +71,62 @@ TEST(a_partition_stands_where_its_former_group_has_left_it)
     CHECK(entry != NULL &&
           kv_entry_version(entry) <= machine->minidb->shard.groups[nodes.partition].applied);
     CHECK(!replica_is_whole(replica_on(&nodes, machine)));
+    several_free(&nodes);
+}
+
+/* Runs until the node has split.  The file operations that it begins between its vote and the split
+ * do not return, which holds up its log.  Later ones work. */
+static void split_with_stalled_log(const struct several *nodes, const struct machine *machine)
+{
+    const struct cluster *cluster = &machine->minidb->cluster;
+    struct sim_options *options = sim_world_options(nodes->world);
+    uint64_t until_ns = sim_world_now_ns(nodes->world) + 5 * SECOND;
+    uint32_t before = cluster->consensus->count;
+    struct sim_turn turn;
+    options->disk_stall_max_ns = 100000 * SECOND;
+    while (cluster->consensus->count == before && sim_world_step(nodes->world, until_ns, &turn)) {
+        if (turn.node != NULL) {
+            const struct machine *running = sim_node_owner(turn.node);
+            bool stalls = running == machine && cluster->regrouping.state == REGROUPING_READY;
+            options->disk_stall_ppm = stalls ? 1000000 : 0;
+            CHECK(node_run_once(running->minidb) > 0);
+        }
+    }
+    options->disk_stall_ppm = 0;
+}
+
+/* A node is offered snapshots of new groups while its log still lacks the split.  With one of them
+ * on its disk it would start among the new groups, and without those that only it holds. */
+TEST(a_received_snapshot_does_not_get_ahead_of_the_split_in_the_log)
+{
+    static const char *const options[] = { "replication-factor", "1", "groups", "4", NULL };
+    struct several nodes = several_with(1, 4, options);
+    struct machine *machine = nodes.machines[2], *other = nodes.machines[3];
+    const struct cluster *cluster = &machine->minidb->cluster;
+    char key[16];
+    for (uint32_t i = 0; i < 100; i++) {
+        (void)snprintf(key, sizeof(key), "k%u", i);
+        CHECK(begins(ASK(other, "SET", key, "1"), "+OK"));
+    }
+    CHECK(begins(ASK(other, "CONFIG", "SET", "CLUSTER", "groups", "16"), "+OK"));
+    uint64_t fetched = snapshot_transfers_stats(cluster->transfers).fetched;
+    split_with_stalled_log(&nodes, machine);
+    CHECK_EQ(cluster->consensus->count, 16 + 1);
+    uint64_t recorded = aof_recorded(cluster->shard->aof);
+    wait_ms(&nodes, 2000);
+    CHECK(aof_synced(cluster->shard->aof) <= recorded);
+    CHECK(cluster->consensus->wanted_count > 0 ||
+          snapshot_transfers_stats(cluster->transfers).fetched > fetched);
+    crash(&nodes, machine);
+    start(machine);
+    sim_net_heal(nodes.world);
+    wait_ms(&nodes, 20000);
+    bool has_all = true;
+    for (uint32_t i = 0; i < 100 && has_all; i++) {
+        (void)snprintf(key, sizeof(key), "k%u", i);
+        has_all = begins(ASK(other, "GET", key), "$1\r\n1");
+    }
+    CHECK(has_all);
     several_free(&nodes);
 }
 
