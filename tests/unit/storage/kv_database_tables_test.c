@@ -183,11 +183,17 @@ TEST(the_main_database_changes_while_its_table_is_filled)
 {
     enum { OWN = 1000, CHANGED = 40 };
     struct kv *kv = kv_new(SEED);
-    put_names(kv, 0, 0, OWN);
+    /* The ballast's entries lie between the others, so its end leaves pages to defragment. */
+    struct kv *ballast = kv_new(SEED);
+    for (uint32_t name = 0; name < OWN; name++) {
+        put_names(kv, 0, name, name + 1);
+        put_names(ballast, 0, name, name + 1);
+    }
     /* The filling begins with the first key beyond three quarters, and gets about half way. */
     put_names(kv, 1, 0, 3 * OWN + 120);
     put_names(kv, 0, OWN, OWN + CHANGED);
     delete_names(kv, 0, 0, CHANGED);
+    kv_free(ballast);
     while (!kv_defrag(kv, &(struct mover){ .reach = MOVE_ALL, .seen_max = UINT64_MAX })) {
     }
     for (uint32_t name = CHANGED; name < 2 * CHANGED; name++) {
