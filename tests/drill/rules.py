@@ -14,15 +14,18 @@ class Rule:
     # These patterns match the start of the client's name, and the end of the event's.
     client: str = ""
     event: str = ""
+    # With this, the rule also holds in any step that moves the master, as a rebalancing may.
+    at_new_master: bool = False
 
     def allows(self, notice):
         return (re.match(self.what, f"{notice.kind} {notice.load}: {notice.text}")
                 and re.match(self.client, notice.client)
-                and re.search(f"({self.event})$", notice.step.event))
+                and (re.search(f"({self.event})$", notice.step.event)
+                     or self.at_new_master and notice.step.moves_master))
 
 
 FAILURES = "crash|pause|cut|stall"
-HANDOVERS = "failover|stop|restart|join|drain|split"
+HANDOVERS = "failover|leader-stop|restart|join|drain|split"
 LONG_CUT = "(leader|follower)-cut"
 
 # These hold for every client, even at a healthy node.
@@ -44,7 +47,8 @@ EXCEPTIONS = [
          client="stackexchange"),
     Rule("doubled worker: a job arrives twice$",
          "Jedis resets its connection to a former master as soon as it has read a job, which looks "
-         "like a job that never arrived.", client="jedis", event=HANDOVERS),
+         "like a job that never arrived.", client="jedis", event=HANDOVERS,
+         at_new_master=True),
     Rule("doubled worker: .* a process has exited during its claim",
          "An EXEC that a dying process abandons during an election may be the claim on a job of "
          "that moment. Claims come on other connections than pops, so no server can know whose it "
@@ -56,10 +60,10 @@ EXCEPTIONS = [
     Rule("error.*use of closed network connection",
          "go-redis closes its connections when it hears of a new master, and the guide turns off "
          "its retries. The old master has held these requests back.", client="go-redis",
-         event=HANDOVERS),
+         event=HANDOVERS, at_new_master=True),
     Rule("error.*RedisResponseTimeoutException",
          "Redisson closes its connections when it finds a new master, and lets their requests time "
-         "out.", client="redisson", event=HANDOVERS),
+         "out.", client="redisson", event=HANDOVERS, at_new_master=True),
 ]
 
 # These hold only for clients of the node that fails or leaves.

@@ -37,6 +37,8 @@ class Step:
     own: set = dataclasses.field(default_factory=set)
     # These clients had a connection to it when the step began, and may have left since.
     served: set = dataclasses.field(default_factory=set)
+    # This is true if the step has ended with another master than the step before it.
+    moves_master: bool = False
     # This is what the imitated clients have seen.
     cases: list = dataclasses.field(default_factory=list)
 
@@ -56,12 +58,14 @@ class Run:
         self.steps, self.ended = [], 0
         self.event, self.round = None, 0
         self.pause_s = CALM_S
+        self.master = None
 
     @contextlib.contextmanager
     def step(self, node=None, moves_data=False):
         """Clients stay busy while data moves, since nobody knows when its leaders will change."""
         step = Step(self.event, self.round, now(), node and node.name)
         self.steps.append(step)
+        master = self.master or self.system.leader()
         with self.imitating(step):
             step.served = self.clients_of(node)
             time.sleep(UNSETTLED_S - BEFORE_S)
@@ -76,6 +80,8 @@ class Run:
             finally:
                 calming.join()
             self.system.await_whole()
+            self.master = self.system.leader()
+            step.moves_master = self.master is not master
             self.pace(CALM_S)
             self.await_recovery()
         self.ended = now()

@@ -166,6 +166,14 @@ class Judge(harness.TestCase):
         self.assertEqual(self.failures((210, "stuck", "subscriber", 210, "")), ["stuck"])
         self.assertEqual(self.failures((210, "ok", "cache", 209, False)), ["wrong"])
 
+    def test_go_redis_may_close_its_connections_only_if_the_master_moves(self):
+        error = Line(110, "error", "cache", 101, "use of closed network connection")
+        client = types.SimpleNamespace(name="go-redis@sentinel", library="", lines=[error])
+        for has_moved in False, True:
+            step = Step("follower-cut", 1, 100, "n2", moves_master=has_moved)
+            [notice] = Reading([step], 200, [client], str).notices
+            self.assertEqual(bool(rules.rule_for(notice)), has_moved)
+
     def test_a_pause_includes_failed_attempts(self):
         reading = self.reading([(1, "ok", "cache", 0, True), (220, "error", "cache", 210, ""),
                                 (260, "ok", "cache", 250, True)])
