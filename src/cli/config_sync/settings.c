@@ -206,8 +206,10 @@ static bool pass(struct config_sync *config_sync, struct slice theirs, bool writ
     if (is_good && slice_begins(why, "ERR unknown command")) {
         config_sync_say(config_sync,
                         "not taken: the settings, because the target has no command CONFIG");
-        config_sync->refusals += writes && config_sync->with_settings;
-        theirs.size = 0;
+        for (struct slice line; cli_line_next(&theirs, &line);) {
+            config_sync->refusals +=
+                writes && config_sync->with_settings && !slice_begins(line, "together ");
+        }
     }
     for (struct slice line; is_good && cli_line_next(&theirs, &line);) {
         struct setting setting = { .name = cli_word_next(&line) };

@@ -257,6 +257,8 @@ class Behind(Case):
         said = cli(source.port, "restore", "--replace", f"{backup}-1")[1]
         self.assertIn("the target has no command CONFIG", said)
         self.assertNotIn("--with-settings", said)
+        status, said = cli(source.port, "restore", "--replace", "--with-settings", f"{backup}-1")
+        self.assertEqual((status, "restored: 0 settings" in said), (1, True), said)
         blind, _ = self.start(*flags(("shards", "")))
         self.assertIn("SHARDS", cli(blind.port, "backup", f"{backup}-2")[1])
 
