@@ -125,7 +125,7 @@ static bool disconnect_safely(struct conn *conn)
     if (info->waiter != NULL) {
         /* An application expects no null from a command that has no timeout. */
         (void)info->waiter->interrupt(info->waiter,
-                                      info->waiter->has_timeout ? CONN_TIMED_OUT : CONN_UNBLOCKED);
+                                      info->waiter->has_timeout ? CONN_TIMED_OUT : CONN_CUT_OFF);
     }
     return info->transaction == NULL && conn_close_after_reply(conn);
 }

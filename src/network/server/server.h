@@ -338,7 +338,13 @@ struct conn_seen {
     uint32_t local;     /* reads that wait for a read index (local_reads.h) */
 };
 
-enum conn_interruption { CONN_UNINTERRUPTED, CONN_GONE, CONN_TIMED_OUT, CONN_UNBLOCKED };
+enum conn_interruption {
+    CONN_UNINTERRUPTED,
+    CONN_GONE,
+    CONN_TIMED_OUT,
+    CONN_UNBLOCKED,
+    CONN_CUT_OFF
+};
 
 /* A blocking command whose answer is owed (exec/block/block.h).  Meanwhile the connection is
  * read on, so that its end is noticed. */

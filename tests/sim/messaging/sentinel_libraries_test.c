@@ -130,7 +130,7 @@ TEST(a_master_that_is_cut_off_disconnects_the_libraries_that_would_stay)
     cut_off(&scene.nodes, master);
     run_ms(&scene, 2000);
     CHECK(is_open(idle));
-    CHECK(begins(hear(&scene, blocked, 10000), "-"));
+    CHECK(begins(hear(&scene, blocked, 10000), "-NOQUORUM"));
     CHECK(!is_open(idle));
     CHECK(!is_open(blocked));
     CHECK(is_open(other) && is_open(direct));

@@ -798,7 +798,7 @@ static bool waiter_gives_up(struct waiter *waiter)
         waiter_time_out(waiter);
     } else if (waiter->interruption == CONN_UNBLOCKED) {
         waiter_end(waiter, slice_from("-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"));
-    } else if (lacks_leader(waiter)) {
+    } else if (waiter->interruption == CONN_CUT_OFF || lacks_leader(waiter)) {
         waiter_end(waiter, slice_from("-NOQUORUM no leader for its keys could be reached in time; "
                                       "the request was not carried out\r\n"));
     } else {
