@@ -63,7 +63,7 @@ class RealNodes(harness.TestCase):
                           f"open [{self.url(first)}]", f"open [{self.url(third)}]",
                           f"The page of {first} [{self.url(first)}] shows how far")
         self.assertNotIn(self.url(second), text)
-        self.assertNotIn("leads 16", text)      # The ring would say that.
+        self.assertNotRegex(text, "leads 16(?!:)")  # The ring says that; a colon makes it a time.
 
         watcher = nodes[int(second[1:]) - 1]
         self.assertEqual(watcher.command("CONFIG", "SET", "manual-url", MANUAL), "OK")
