@@ -34,7 +34,7 @@ enum {
     VERSION_OLDEST = VERSION_0_2,
     VERSION_NEWEST = VERSION_0_8,
     /* From this cluster version on, no command or option is refused for being too new. */
-    VERSION_ALL_REQUESTS = VERSION_0_6,
+    VERSION_ALL_REQUESTS = VERSION_0_8,
     /* The highest version number that fits into a log entry. */
     VERSION_MAX = 127,
 };

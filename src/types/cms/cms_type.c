@@ -1,0 +1,6 @@
+/*
+ * cms_type.c — PLACEHOLDER.
+ */
+#include "command/type_ops.h"
+
+const struct type_ops cms_type_ops = { 0 };

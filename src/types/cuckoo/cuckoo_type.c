@@ -1,0 +1,6 @@
+/*
+ * cuckoo_type.c — PLACEHOLDER.
+ */
+#include "command/type_ops.h"
+
+const struct type_ops cuckoo_type_ops = { 0 };

@@ -1,0 +1,7 @@
+/*
+ * commands.h — the functions and opcodes of this folder's commands.
+ */
+#pragma once
+
+#define COMMAND_ROWS "types/timeseries/commands.def"
+#include "command/declare.def"

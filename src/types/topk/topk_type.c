@@ -1,0 +1,6 @@
+/*
+ * topk_type.c — PLACEHOLDER.
+ */
+#include "command/type_ops.h"
+
+const struct type_ops topk_type_ops = { 0 };
