@@ -452,7 +452,8 @@ LINES = STRINGS + KEYS + LISTS + SETS + HASHES + SORTED_SETS + STREAMS + PROGRAM
 LACKING = "Valkey lacks them"
 # Patterns of names.  They do not count for a command that has a load.
 SKIPPED = {
-    LACKING: """bf.* ft.* json.* fault|* merkle|* standby|* changes client|maint_notifications
+    LACKING: """cf.* cms.* tdigest.* topk.*
+        bf.* ft.* json.* fault|* merkle|* standby|* changes client|maint_notifications
         consistency delex digest function|show getv increx leader nodes once ratelimit readcopy
         readout rebalance redeliver repair replicas ring route script|cache script|resume
         script|revision script|suspend script|touch scrub setv shards slowlog|parts snapshot stats

@@ -24,6 +24,7 @@ slices.
   applications  seven applications on one node and three, beside the first of the others
   changes   a consumer of the stream of changes, and a point-in-time restore
   bloom     Bloom filters: CPU time beside SADD, bytes logged, accuracy, memory, and pauses
+  sketches  count-min, cuckoo, top-k and t-digest: CPU time beside the module in $REDISBLOOM
   json      JSON documents beside strings: CPU time, memory, bytes of a change, and pauses
   search    search beside hnswlib, faiss and RediSearch; search_bench.py runs single rows
   tier      five times more data than memory; tier_bench.py runs single parts
@@ -49,6 +50,7 @@ from typing import Callable, Union
 
 import application_bench
 import bloom_bench
+import sketch_bench
 import capacity_bench
 import changes_bench
 import cluster_bench
@@ -442,6 +444,10 @@ def bloom(run: Run) -> None:
     bloom_bench.measure(10 * run.keys, run.slices)
 
 
+def sketches(run: Run) -> None:
+    sketch_bench.measure(run.slices)
+
+
 def json(run: Run) -> None:
     json_bench.measure(run.keys, run.slices)
 
@@ -467,7 +473,7 @@ def summary(run: Run) -> None:
 
 PARTS = {part.__name__: part for part in (strings, types, latency, memory, three, unlogged, idle,
                                           mixed, scripts, zones, pages, threads, applications,
-                                          changes, bloom, json, search, tier, summary)}
+                                          changes, bloom, sketches, json, search, tier, summary)}
 
 
 def main() -> None:

@@ -577,3 +577,14 @@ enum {
     BLOOM_CHUNK_BYTES = 256 << 10,    /* of BF.SCANDUMP */
     BLOOM_CHUNK_BYTES_MAX = 16 << 20, /* of BF.LOADCHUNK: what Redis dumps at a time */
 };
+
+/* Sketches.  Commands meet these when they run from the log, so they are part of its format. */
+enum {
+    SKETCH_BYTES_MAX = 128 << 20,     /* of cells, and of texts: one RESTORE has to carry them */
+    SKETCH_ARRAYS_MAX = 32,           /* the layers of a cuckoo filter, as in Redis */
+    SKETCH_TEXT_BYTES_MAX = 64 << 10, /* of an item that a sketch stores */
+    SKETCH_STEPS_MAX = 4 << 20,       /* cells that a command visits: some hundred milliseconds */
+
+    CMS_DEPTH_MAX = 16384,           /* an item may allocate a page in each row */
+    CMS_MERGE_BYTES_MAX = 512 << 20, /* of all sources: some hundred milliseconds */
+};

@@ -90,3 +90,18 @@ bool room_for_item(const struct command_ctx *ctx, const struct items *items)
 {
     return room_for_result(ctx, items->heap->nodes_bytes);
 }
+
+bool room_for_filling(const struct command_ctx *ctx, uint64_t bytes)
+{
+    if (ctx->effects == NULL || bytes <= ROOM_UNASKED_BYTES) {
+        return true;
+    }
+    struct room room = room_measure(ctx->keyspace, ROOM_NO_PARTITION);
+    return bytes <= room.data_bytes && bytes <= room.memory_bytes;
+}
+
+bool room_is_owed(const struct command_ctx *ctx, struct slice key)
+{
+    const struct kv *kv = ctx->keyspace->partitions[keyspace_partition(ctx->keyspace, key)];
+    return ctx->keeps_expired || kv_import_record(kv).room_until_ms > ctx->now_ms;
+}

@@ -63,3 +63,11 @@ bool room_for_result(const struct command_ctx *ctx, uint64_t bytes);
 /* Returns false if the node lacks the memory for a new collection to keep growing, so the command
  * must stop.  Call it before adding each item. */
 bool room_for_item(const struct command_ctx *ctx, const struct items *items);
+
+/* Returns false if a new value that allocates lazily would not fit once it has all its `bytes`, so
+ * that it is refused at once.  This is checked only if the command runs before it is logged; an
+ * estimate of `bytes` from type_ops.growth makes the leader run it that way. */
+bool room_for_filling(const struct command_ctx *ctx, uint64_t bytes);
+/* Returns true if the key is being copied into a standby cluster, or by a restore.  These must
+ * accept whatever their source held, such as a huge but empty filter. */
+bool room_is_owed(const struct command_ctx *ctx, struct slice key);

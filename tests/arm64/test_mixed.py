@@ -22,10 +22,12 @@ WRITES = [("INCRBYFLOAT", "f", "0.1"), ("INCRBYFLOAT", "f", "1e17"), ("ZADD", "z
           ("XADD", "x", "1-1", "ä", "ö"), ("SET", "long", "ü" * 100000),
           ("JSON.SET", "j", "$", '{"é":[0.30000000000000004,2,1e300]}'),
           ("JSON.NUMPOWBY", "j", "$.é[*]", 0.3),
+          ("CMS.INITBYPROB", "cms", 0.01, 2 ** -29), ("CMS.INCRBY", "cms", "é", 3, "ü" * 9, 1),
           ("BF.INSERT", "bf", "CAPACITY", 3, "ERROR", 0.25, "ITEMS", "é", *range(99))]
 READS = [("GET", "f"), ("ZRANGE", "z", 0, -1, "WITHSCORES"), ("SMEMBERS", "s"), ("PFCOUNT", "h"),
          ("GEODIST", "g", "Palermo", "Catania"), ("GEOPOS", "g", "Palermo"), ("GET", "long"),
          ("BITFIELD_RO", "b", "GET", "i64", 3), ("XRANGE", "x", "-", "+"), ("BF.DEBUG", "bf"),
+         ("CMS.QUERY", "cms", "é"), ("CMS.INFO", "cms"),
          ("JSON.GET", "j")]
 
 

@@ -7,7 +7,7 @@
 #include "base/text.h"
 #include "base/wire_reader.h"
 #include "rdb/rdb_file.h"
-#include "rdb/rdb_module.h"
+#include "rdb/rdb_value.h"
 #include "services/table.h"
 #include "storage/values/value_ops.h"
 
@@ -52,6 +52,23 @@ static uint64_t take_count(struct wire *wire)
     return count;
 }
 
+/* Returns true if the command with these first words needs a module that the replica lacks.  FT.
+ * commands always do, because no full copy contains the index definitions in a form that a replica
+ * reads. */
+static bool needs_other_module(const struct encoder *encoder, const struct slice words[4])
+{
+    if (slice_equal(words[0], slice_from("RESTORE"))) {
+        struct rdb_form form;
+        return rdb_take_form(&(struct rdb_reader){ .rest = words[3] }, &form) == RDB_OK &&
+               form.number == RDB_FORM_MODULE && !rdb_modules_can_load(encoder->modules, form.type);
+    }
+    bool is_dotted = words[0].size > 0 && memchr(words[0].data, '.', words[0].size) != NULL;
+    const struct command *command = is_dotted ? command_lookup(words[0]) : NULL;
+    return command != NULL &&
+           (slice_begins(words[0], "FT.") ||
+            !rdb_modules_can_load(encoder->modules, type_of_opcode(command->opcode)));
+}
+
 /* Takes the commit's next command and returns it, or an empty slice if the replica may not
  * understand the command. */
 static struct slice next_filtered(struct encoder *encoder)
@@ -75,16 +92,10 @@ static struct slice next_filtered(struct encoder *encoder)
         encoder->dialect != NULL && !rdb_dialect_can_run(encoder->dialect, words[3])) {
         rdb_tally_add(&encoder->libraries, rdb_library_name(words[3]));
     }
-    bool is_dotted = words[0].size > 0 && memchr(words[0].data, '.', words[0].size) != NULL;
-    const struct command *command = is_dotted ? command_lookup(words[0]) : NULL;
-    /* FT. commands are always left out, because no full copy contains the index definitions in a
-     * form that a replica reads. */
-    bool lacks_module = command != NULL &&
-                        (slice_begins(words[0], "FT.") ||
-                         !rdb_modules_can_load(encoder->modules, type_of_opcode(command->opcode)));
+    bool lacks_module = needs_other_module(encoder, words);
     /* Some versions of Redis find nothing at a JSON path that contains an escape, so the key is
      * counted as possibly lost. */
-    bool may_miss = command != NULL && slice_begins(words[0], "JSON.") && words[2].size > 0 &&
+    bool may_miss = slice_begins(words[0], "JSON.") && words[2].size > 0 &&
                     memchr(words[2].data, '\\', words[2].size) != NULL;
     if (lacks_module || may_miss) {
         rdb_tally_add(&encoder->lost_keys, words[1]);

@@ -305,6 +305,21 @@ static uint64_t time_for(const struct replay *replay, const struct command_ctx *
                                                                     : replay->now_ms;
 }
 
+/* Returns true if the error is no failure, because the source gave it to the same items, and made
+ * the same changes. */
+static bool is_outcome(struct slice error)
+{
+    static const char *const outcomes[] = {
+        "ERR non scaling filter is full",
+        "CMS: INCRBY overflow",
+    };
+    bool is_listed = false;
+    for (size_t i = 0; i < ARRAY_COUNT(outcomes); i++) {
+        is_listed |= slice_begins(error, outcomes[i]);
+    }
+    return is_listed;
+}
+
 /* Runs a write command on the in-memory keyspace.  Returns NULL, or the NUL-terminated error
  * reply. */
 static const char *write_run(struct replay *replay, const struct command *command, uint32_t argc,
@@ -325,10 +340,9 @@ static const char *write_run(struct replay *replay, const struct command *comman
         ctx.command->run(&ctx);
     }
     reply_end(&reply);
-    /* The error may be nested in an array.  A full Bloom filter is no failure, because it refused
-     * the same items in Redis. */
+    /* The error may be nested in an array. */
     struct slice error = reply_error_text(&reply);
-    if (error.size == 0 || slice_begins(error, "ERR non scaling filter is full")) {
+    if (error.size == 0 || is_outcome(error)) {
         return NULL;
     }
     replay->out.data[reply.error_at + error.size] = '\0';

@@ -96,6 +96,8 @@ static const struct key_use key_uses[] = {
     { .names = " xgroup|create xgroup|createconsumer ", .first = { "RW", "insert" } },
     { .names = " json.numincrby json.nummultby json.numpowby json.toggle json.arrpop ",
       .first = { "RW", "access", "update" } },
+    { .names = " cms.incrby ", .first = { "RW", "access", "update" } },
+    { .names = " cms.merge ", .first = { "RW", "update" }, .second = { "RO", "access" } },
     { .names = " rename ", .first = { "RW", "access", "delete" }, .second = { "OW", "update" } },
     { .names = " renamenx ", .first = { "RW", "access", "delete" }, .second = { "OW", "insert" } },
 };

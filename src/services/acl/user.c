@@ -27,7 +27,7 @@ static const char absent_names[] =
     " arinsert arlastitems arlen armget armset arnext arop arring arscan arseek arset vadd vcard"
     " vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim"
     " bf. cf. cms. ft. json. tdigest. topk. ts."
-    " @array @cms @cuckoo @tdigest @timeseries @topk ";
+    " @array ";
 
 /* Adds a command and its subcommands to the bitmap `rows`, which is indexed by command id. */
 static void rows_add(uint64_t rows[ACL_ROW_WORDS], const struct command *command)

@@ -17,9 +17,14 @@ static const struct module {
     { "search", 80200, FEATURE_SEARCH },
 };
 
+/* A module with several types is listed once, for the first of them, which is the oldest. */
 static bool is_listed(const struct command_ctx *ctx, const struct module *module)
 {
-    return module->name != NULL && command_has(ctx, module->feature);
+    bool is_first = module->name != NULL;
+    for (const struct module *earlier = modules; is_first && earlier < module; earlier++) {
+        is_first = earlier->name == NULL || strcmp(earlier->name, module->name) != 0;
+    }
+    return is_first && command_has(ctx, module->feature);
 }
 
 void modules_reply(struct command_ctx *ctx)

@@ -106,7 +106,7 @@ bool bloom_add_layer(struct bloom *bloom, const struct bloom_shape *shape, uint6
     }
     layer.modulus = bloom_modulus(shape);
     layer.seal = layer_seal(&layer);
-    layer.bitmap = bitmap_make((uint32_t)shape->bytes);
+    layer.bitmap = sparse_array_make((uint32_t)shape->bytes);
     layers_extend(bloom, 1);
     bloom->layers[bloom->count - 1] = layer;
     return true;
@@ -115,7 +115,7 @@ bool bloom_add_layer(struct bloom *bloom, const struct bloom_shape *shape, uint6
 void bloom_clear(struct bloom *bloom)
 {
     for (uint32_t i = 0; i < bloom->count; i++) {
-        bitmap_free(bloom->large.heap, &bloom->layers[i].bitmap);
+        sparse_array_free(bloom->large.heap, &bloom->layers[i].bitmap);
     }
     tree_heap_count(bloom->large.heap, -(int64_t)(bloom->count * sizeof(struct bloom_layer)));
     mem_free(bloom->layers);
@@ -130,7 +130,7 @@ void bloom_share(struct bloom *blank, const struct bloom *from)
     }
     for (uint32_t i = 0; i < from->count; i++) {
         blank->layers[i] = from->layers[i];
-        blank->layers[i].bitmap = bitmap_share(&from->layers[i].bitmap);
+        blank->layers[i].bitmap = sparse_array_share(&from->layers[i].bitmap);
     }
     blank->rules = from->rules;
     blank->seal = from->seal;
@@ -151,7 +151,7 @@ bool bloom_defrag(struct items_large *large, struct mover *mover, uint64_t *offs
         uint64_t end = (uint64_t)layer->offset + layer->bitmap.size;
         if (*offset < end) {
             uint32_t within = *offset > layer->offset ? (uint32_t)(*offset - layer->offset) : 0;
-            *offset = layer->offset + bitmap_defrag(mover, &layer->bitmap, within, is_shared);
+            *offset = layer->offset + sparse_array_defrag(mover, &layer->bitmap, within, is_shared);
         }
         if (*offset < end) {
             return false;
@@ -242,12 +242,12 @@ static bool layer_has(const struct bloom_layer *layer, const struct bloom_hash *
     }
     for (uint64_t n = 0; n < layer->shape.hashes; n++) {
         *steps += 1;
-        if (!bitmap_test(&layer->bitmap, bloom_bit(&layer->modulus, hash, n))) {
+        if (!sparse_array_test_bit(&layer->bitmap, bloom_bit(&layer->modulus, hash, n))) {
             return false;
         }
     }
     for (uint64_t n = 0; n < layer->shape.hashes; n++) {
-        bitmap_check(&layer->bitmap, bloom_bit(&layer->modulus, hash, n));
+        sparse_array_check_bit(&layer->bitmap, bloom_bit(&layer->modulus, hash, n));
     }
     return true;
 }
@@ -260,7 +260,7 @@ static void layers_prefetch(const struct bloom *bloom, const struct bloom_hash *
         uint64_t count =
             to_add && i == bloom->count ? min_u64(layer->shape.hashes, BLOOM_HASHES_MAX) : 2;
         for (uint64_t n = 0; n < count; n++) {
-            bitmap_prefetch(&layer->bitmap, bloom_bit(&layer->modulus, hash, n));
+            sparse_array_prefetch(&layer->bitmap, bloom_bit(&layer->modulus, hash, n) / 8);
         }
     }
 }
@@ -282,8 +282,8 @@ bool bloom_has(const struct bloom *bloom, struct slice item, uint64_t *steps)
     return layers_have(bloom, &hash, steps);
 }
 
-static void count_change(struct bloom *bloom, const struct bitmap *before,
-                         const struct bitmap *after)
+static void count_change(struct bloom *bloom, const struct sparse_array *before,
+                         const struct sparse_array *after)
 {
     bloom->pages += after->pages - before->pages;
     bloom->memory += after->memory - before->memory;
@@ -306,12 +306,12 @@ enum bloom_outcome bloom_add(struct bloom *bloom, struct slice item, uint64_t *s
         }
         last = &bloom->layers[bloom->count - 1];
     }
-    struct bitmap before = last->bitmap;
+    struct sparse_array before = last->bitmap;
     uint32_t bits[BLOOM_HASHES_MAX];
     for (uint64_t n = 0; n < last->shape.hashes; n++) {
         bits[n] = bloom_bit(&last->modulus, &hash, n);
     }
-    bitmap_set(bloom->large.heap, &last->bitmap, bits, last->shape.hashes);
+    sparse_array_set_bits(bloom->large.heap, &last->bitmap, bits, last->shape.hashes);
     count_change(bloom, &before, &last->bitmap);
     *steps += last->shape.hashes;
     last->items += 1;
@@ -339,7 +339,7 @@ size_t bloom_read(const struct bloom *bloom, uint64_t offset, size_t size, struc
     }
     const struct bloom_layer *layer = bloom_layer(bloom, number);
     size = size < layer_end(layer) - offset ? size : layer_end(layer) - offset;
-    bitmap_read(&layer->bitmap, (uint32_t)offset - layer->offset, size, out);
+    sparse_array_read(&layer->bitmap, (uint32_t)offset - layer->offset, size, out);
     return size;
 }
 
@@ -350,28 +350,21 @@ bool bloom_write(struct bloom *bloom, uint64_t offset, struct slice bytes, bool 
         return false;
     }
     struct bloom_layer *layer = &bloom->layers[number];
-    struct bitmap before = layer->bitmap;
-    bitmap_write(bloom->large.heap, &layer->bitmap, (uint32_t)offset - layer->offset, bytes,
-                 is_sparse);
+    struct sparse_array before = layer->bitmap;
+    sparse_array_write(bloom->large.heap, &layer->bitmap, (uint32_t)offset - layer->offset, bytes,
+                       is_sparse);
     count_change(bloom, &before, &layer->bitmap);
     return true;
 }
 
-struct bloom_run bloom_run_at(const struct bloom *bloom, uint64_t rank, size_t size_max)
+struct sparse_run bloom_run_at(const struct bloom *bloom, uint64_t rank, size_t size_max)
 {
     ASSERT(rank < bloom->pages);
     const struct bloom_layer *layer = bloom->layers;
     for (; rank >= layer->bitmap.pages; layer++) {
         rank -= layer->bitmap.pages;
     }
-    const struct bitmap *bitmap = &layer->bitmap;
-    uint32_t begin = bitmap_page_offset(bitmap, (uint32_t)rank);
-    uint32_t end = begin + BITMAP_PAGE_BYTES;
-    while (end - begin < size_max && ++rank < bitmap->pages &&
-           bitmap_page_offset(bitmap, (uint32_t)rank) == end) {
-        end += BITMAP_PAGE_BYTES;
-    }
-    return (struct bloom_run){ .offset = layer->offset + begin,
-                               .size = (end < bitmap->size ? end : bitmap->size) - begin,
-                               .pages = (end - begin) / BITMAP_PAGE_BYTES };
+    struct sparse_run run = sparse_array_run(&layer->bitmap, (uint32_t)rank, size_max);
+    run.offset += layer->offset;
+    return run;
 }

@@ -7,13 +7,13 @@
  *
  * An *offset* is a byte position in the concatenation of all layers' bitmaps.
  *
- * Read next: bloom_sizing.h, bloom_bitmap.h, bloom_encoding.h.
+ * Read next: bloom_sizing.h, sparse_array.h, bloom_encoding.h.
  */
 #pragma once
 
-#include "storage/values/bloom_bitmap.h"
 #include "storage/values/bloom_sizing.h"
 #include "storage/values/items_large_value.h"
+#include "storage/values/sparse_array.h"
 
 struct bloom_layer {
     struct bloom_shape shape;
@@ -23,7 +23,7 @@ struct bloom_layer {
     uint32_t seal;
     /* The position of the layer's first byte in the concatenation of all layers' bitmaps. */
     uint32_t offset;
-    struct bitmap bitmap;
+    struct sparse_array bitmap;
 };
 
 struct bloom {
@@ -37,8 +37,8 @@ struct bloom {
     struct bloom_layer *layers;
     /* The allocated pages and the memory of all layers' bitmaps together. */
     uint32_t pages, memory;
-    /* A counted reference to the filter's log of changes (bloom_encoding.c), or NULL. */
-    struct bloom_history *history;
+    /* A counted reference to the filter's history (value_history.h), or NULL. */
+    struct value_history *history;
 };
 
 static inline struct bloom *bloom_of(const struct items_large *large)
@@ -92,10 +92,6 @@ size_t bloom_read(const struct bloom *bloom, uint64_t offset, size_t size, struc
  * and writes nothing, if the bytes are not within one layer. */
 MUST_USE bool bloom_write(struct bloom *bloom, uint64_t offset, struct slice bytes, bool is_sparse);
 
-/* A run of consecutive allocated bitmap pages within one layer. */
-struct bloom_run {
-    uint32_t offset, size, pages;
-};
 /* Returns the run of consecutive pages that starts at the rank-th allocated page, up to about
  * `size_max` bytes.  `rank` must be less than bloom->pages. */
-struct bloom_run bloom_run_at(const struct bloom *bloom, uint64_t rank, size_t size_max);
+struct sparse_run bloom_run_at(const struct bloom *bloom, uint64_t rank, size_t size_max);

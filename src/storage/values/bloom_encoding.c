@@ -4,20 +4,9 @@
 #include "storage/values/bloom_encoding.h"
 
 #include "base/hash.h"
-#include "base/mem.h"
+#include "storage/values/value_history.h"
 
 enum { DIGEST_PAGES = 256 };
-
-/* One version in a filter's chain of changes, shared by its unchanged copies.  A filter gets its
- * first version when it is copied.  Only uncommitted values (in overlays) have earlier versions, so
- * the chains are short-lived. */
-struct bloom_history {
-    uint32_t refs;
-    /* A counted reference to the previous version, or NULL. */
-    struct bloom_history *earlier;
-    /* The encoded changes that lead from the `earlier` version to this one. */
-    struct buffer records;
-};
 
 bool bloom_record_next(struct wire *in, struct bloom_record *out)
 {
@@ -35,8 +24,9 @@ bool bloom_record_next(struct wire *in, struct bloom_record *out)
     return !in->has_failed;
 }
 
-static void record_append(struct buffer *out, const struct bloom_record *record)
+static void record_append(struct buffer *out, const void *untyped)
 {
+    const struct bloom_record *record = untyped;
     buffer_append_byte(out, (char)record->kind);
     if (record->kind == BLOOM_BYTES) {
         buffer_append_varint(out, record->offset);
@@ -46,75 +36,22 @@ static void record_append(struct buffer *out, const struct bloom_record *record)
 
 /* ── changes ─────────────────────────────────────────────────────────────────────────────────── */
 
-static void history_push(struct bloom *bloom)
-{
-    struct bloom_history *state = mem_alloc(sizeof(*state));
-    *state = (struct bloom_history){ .refs = 1, .earlier = bloom->history };
-    bloom->history = state;
-}
-
-static void history_drop(struct bloom *bloom)
-{
-    struct bloom_history *state = bloom->history;
-    bloom->history = NULL;
-    while (state != NULL && --state->refs == 0) {
-        struct bloom_history *earlier = state->earlier;
-        tree_heap_count(bloom->large.heap, -(int64_t)state->records.size);
-        buffer_free(&state->records);
-        mem_free(state);
-        state = earlier;
-    }
-}
-
 void bloom_note(struct bloom *bloom, bool is_over_overlay, const struct bloom_record *record)
 {
-    struct tree_heap *heap = bloom->large.heap;
-    if (!is_over_overlay) {
-        history_drop(bloom);
-        if (heap->journal != NULL) {
-            record_append(heap->journal, record);
-        }
-    } else if (bloom->history != NULL) {
-        /* A filter without a chain of recorded changes (`history`) is new and will be logged whole,
-         * so its changes need not be recorded. */
-        if (bloom->history->refs > 1) {
-            history_push(bloom);
-        }
-        size_t size = bloom->history->records.size;
-        record_append(&bloom->history->records, record);
-        tree_heap_count(heap, (int64_t)(bloom->history->records.size - size));
-    }
+    history_note(&bloom->history, bloom->large.heap, is_over_overlay, record_append, record);
 }
 
 bool bloom_descends(const struct bloom *from, const struct bloom *to)
 {
-    const struct bloom_history *state = to->history;
-    while (state != NULL && state != from->history) {
-        state = state->earlier;
-    }
-    return state != NULL || from == to;
+    return from == to || history_descends(from->history, to->history);
 }
 
 static bool diff(const struct items_large *from, const struct items_large *to, size_t size_max,
                  struct items_lent *lent, struct buffer *out)
 {
     (void)lent;
-    const struct bloom_history *first = bloom_of(from)->history;
-    const struct bloom_history *state = bloom_of(to)->history;
-    size_t size = 0;
-    for (; state != NULL && state != first; state = state->earlier) {
-        size += state->records.size;
-    }
-    if ((state == NULL && from != to) || out->size + size > size_max) {
-        return false;
-    }
-    char *begin = buffer_reserve(out, size + 1);
-    out->size += size;
-    for (state = bloom_of(to)->history; state != NULL && size > 0; state = state->earlier) {
-        size -= state->records.size;
-        memcpy(begin + size, state->records.data, state->records.size);
-    }
-    return true;
+    return from == to ? out->size <= size_max
+                      : history_diff(bloom_of(from)->history, bloom_of(to)->history, size_max, out);
 }
 
 static bool apply_diff(struct items_large *large, struct slice untrusted)
@@ -145,7 +82,7 @@ static uint64_t bytes(const struct items_large *large)
     /* The approximate size of one layer's description in the filter's header. */
     enum { HEADER_LAYER_BYTES = 64 };
     const struct bloom *bloom = bloom_of(large);
-    uint64_t paged = (uint64_t)bloom->pages * BITMAP_PAGE_BYTES;
+    uint64_t paged = (uint64_t)bloom->pages * SPARSE_PAGE_BYTES;
     return (uint64_t)bloom->count * HEADER_LAYER_BYTES +
            (paged < bloom_bytes(bloom) ? paged : bloom_bytes(bloom));
 }
@@ -158,7 +95,7 @@ static uint32_t write_piece(const struct items_large *large, uint64_t rank, size
     size_t begin = out->size;
     uint64_t at = rank;
     while (at < count(large) && (at == rank || out->size - begin < bytes_target)) {
-        struct bloom_run run = { .pages = 1 };
+        struct sparse_run run = { .pages = 1 };
         text.size = 0;
         if (at == 0) {
             bloom_header_write(bloom, &text);
@@ -211,7 +148,7 @@ static uint64_t digest(const struct items_large *large, uint64_t salt, uint32_t 
     struct buffer text = { 0 };
     (void)write_piece(large, 0, 1, &text);
     (void)write_piece(large, 1 + salt % (pages / DIGEST_PAGES + 1) * DIGEST_PAGES,
-                      (size_t)DIGEST_PAGES * BITMAP_PAGE_MEMORY, &text);
+                      (size_t)DIGEST_PAGES * SPARSE_PAGE_MEMORY, &text);
     uint64_t sum = hash_bytes(text.data, text.size, 0);
     *cost += (uint32_t)(text.size >> 10);
     buffer_free(&text);
@@ -226,17 +163,13 @@ static void share(struct items_large *blank, const struct items_large *from)
     if (original->count == 0) {
         return;
     }
-    if (original->history == NULL) {
-        history_push(original);
-    }
-    original->history->refs += 1;
-    bloom_of(blank)->history = original->history;
+    bloom_of(blank)->history = history_share(&original->history);
     bloom_share(bloom_of(blank), original);
 }
 
 static void release(struct items_large *large)
 {
-    history_drop(bloom_of(large));
+    history_drop(&bloom_of(large)->history, large->heap);
     bloom_clear(bloom_of(large));
 }
 

@@ -6,9 +6,7 @@
  *
  * A whole filter is its header followed by its pages.  A change is the items that were added and
  * the chunks that were loaded.  The items cannot be derived from the bits, and Redis replicas can
- * replay nothing else.  So code that changes a filter records each change.  On an overlay the
- * record goes into the filter's *history*, which becomes the logged effect.  When the log is
- * applied it goes into the heap's journal, which feeds the stream of changes.
+ * replay nothing else.  So code that changes a filter records each change (value_history.h).
  */
 #pragma once
 

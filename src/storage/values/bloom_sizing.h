@@ -4,8 +4,8 @@
  *
  * Redis and Valkey differ in both, and a filter cannot be converted, so each filter keeps the
  * flavour that it was created with.  All of this is a format: replicas, replays of old logs and
- * Redis's own replicas must compute the same results.  So the logarithm is implemented here, in
- * integer arithmetic.
+ * Redis's own replicas must compute the same results.  So the logarithm is that of
+ * base/logarithm.h.
  */
 #pragma once
 

@@ -16,8 +16,9 @@
 #include "storage/btree/tree.h"
 #include "storage/kv/kv_store.h"
 
-struct items_lent; /* defined in items_diff.h */
-struct mover;      /* defined in base/defrag_step_interface.h */
+struct items_lent;  /* defined in items_diff.h */
+struct sketch_kind; /* defined in sketch.h */
+struct mover;       /* defined in base/defrag_step_interface.h */
 
 struct value_ops {
     /* Validates an untrusted packed value of 1 to ITEMS_SMALL_BYTES_MAX bytes.  It is NULL for a
@@ -78,6 +79,9 @@ struct value_ops {
     /* For a value with at most this many units (items, rows or pages), the operation `digest`
      * hashes all of it instead of a sample. */
     uint32_t digest_units;
+
+    /* For a type that is stored as a sketch (sketch.h), what sets it apart from the others. */
+    const struct sketch_kind *sketch_kind;
 };
 
 #define TYPE(ID, id, ...) extern const struct value_ops id##_value_ops;

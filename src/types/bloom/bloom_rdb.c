@@ -38,7 +38,7 @@ static bool put_layer(struct reading *reading, struct bloom_shape *shape, uint64
     uint64_t offset = bloom_bytes(reading->bloom);
     shape->bytes = bits.size;
     reading->reader->is_too_large |= offset + bits.size > BLOOM_BYTES_MAX;
-    return rdb_spend(reading->reader, bitmap_memory_max(bits.size)) &&
+    return rdb_spend(reading->reader, sparse_array_memory_max(bits.size)) &&
            bloom_add_layer(reading->bloom, shape, items) &&
            bloom_write(reading->bloom, offset, bits, /* is_sparse= */ true);
 }

@@ -7,6 +7,7 @@
 
 #include "base/text.h"
 #include "types/bloom/commands.h"
+#include "types/common/module_arguments.h"
 
 enum { DEFAULT_CAPACITY = 100, DEFAULT_EXPANSION = 2, RESERVE_ARGS_MAX = 7 };
 static const double DEFAULT_RATE = 0.01;
@@ -63,16 +64,6 @@ static const char *read_reserve(const struct call *call, struct bloom_request *r
     return read_reserve_options(call, &request->rules);
 }
 
-static bool read_fraction(struct slice text, double *out)
-{
-    return text_to_double(text, out) && *out > 0 && *out < 1;
-}
-
-static bool read_within(struct slice text, int64_t least, int64_t most, int64_t *out)
-{
-    return text_to_i64(text, out) && *out >= least && *out <= most;
-}
-
 /* Parses one BF.INSERT option that takes a value.  SEED and TIGHTENING are accepted because Valkey
  * uses them to replicate and log a new filter. */
 static const char *read_insert_option(const struct call *call, uint32_t at,
@@ -84,15 +75,15 @@ static const char *read_insert_option(const struct call *call, uint32_t at,
     const char *error = NULL;
     int64_t number = 0;
     if (slice_equal_nocase(name, "error")) {
-        error = read_fraction(value, &request->rate) ? NULL : "Bad error rate";
+        error = argument_fraction(value, &request->rate) ? NULL : "Bad error rate";
     } else if (slice_equal_nocase(name, "capacity")) {
-        error = read_within(value, 1, BLOOM_CAPACITY_MAX, &number) ? NULL : "Bad capacity";
+        error = argument_within(value, 1, BLOOM_CAPACITY_MAX, &number) ? NULL : "Bad capacity";
         request->capacity = (uint64_t)number;
     } else if (slice_equal_nocase(name, "expansion")) {
-        error = read_within(value, 0, BLOOM_EXPANSION_MAX, &number) ? NULL : "Bad expansion";
+        error = argument_within(value, 0, BLOOM_EXPANSION_MAX, &number) ? NULL : "Bad expansion";
         rules->expansion = (uint32_t)number;
     } else if (slice_equal_nocase(name, "tightening")) {
-        error = read_fraction(value, &rules->tightening) ? NULL : "ERR bad tightening ratio";
+        error = argument_fraction(value, &rules->tightening) ? NULL : "ERR bad tightening ratio";
         rules->options |= BLOOM_VALKEY;
     } else if (!slice_equal_nocase(name, "seed")) {
         return "Unknown argument received";

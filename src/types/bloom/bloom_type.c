@@ -29,7 +29,7 @@ static void emit_filter(const struct bloom *bloom, struct emitter *out)
     bloom_header_write(bloom, &chunk);
     emit_chunk(out, 0, buffer_slice(&chunk));
     for (uint64_t rank = 0; rank < bloom->pages && !out->is_lost;) {
-        struct bloom_run run = bloom_run_at(bloom, rank, BLOOM_CHUNK_BYTES);
+        struct sparse_run run = bloom_run_at(bloom, rank, BLOOM_CHUNK_BYTES);
         chunk.size = 0;
         (void)bloom_read(bloom, run.offset, run.size, &chunk);
         emit_chunk(out, run.offset + chunk.size, buffer_slice(&chunk));
@@ -97,7 +97,7 @@ static bool emit(const struct items *before, const struct items *after, struct e
  * new bitmap page and the tree branches above it. */
 static uint64_t pages_for(uint64_t items, uint64_t hashes)
 {
-    return items * hashes * 2 * BITMAP_PAGE_MEMORY;
+    return items * hashes * 2 * SPARSE_PAGE_MEMORY;
 }
 
 /* Estimates the highest number of hash functions in this layer and later ones, whose counts follow
@@ -115,7 +115,7 @@ static uint64_t growth_from(const struct bloom_rules *rules, const struct bloom_
                             uint64_t items, uint64_t earlier)
 {
     struct bloom_shape shape = last->shape;
-    uint64_t lacking = bitmap_memory_max(shape.bytes) - last->bitmap.memory;
+    uint64_t lacking = sparse_array_memory_max(shape.bytes) - last->bitmap.memory;
     uint64_t left = (rules->options & BLOOM_NONSCALING) != 0 ? 0 : last->items + earlier + items;
     while (left > shape.capacity &&
            lacking < min_u64(pages_for(items, hashes_from(rules, &shape)), BLOOM_BYTES_MAX)) {
@@ -123,7 +123,7 @@ static uint64_t growth_from(const struct bloom_rules *rules, const struct bloom_
         if (!bloom_shape_next(rules, &shape, &shape)) {
             break;
         }
-        lacking += bitmap_memory_max(shape.bytes);
+        lacking += sparse_array_memory_max(shape.bytes);
     }
     return min_u64(lacking, pages_for(items, max_u64(shape.hashes, last->shape.hashes)));
 }
@@ -153,7 +153,7 @@ static struct header_growth header_growth(const struct call *call)
     int64_t iterator = 0;
     if (text_to_i64(call->argv[2], &iterator) && iterator == 1 &&
         bloom_header_read(&bloom, call->argv[3])) {
-        growth.full_bytes = bitmap_memory_max(bloom_bytes(&bloom));
+        growth.full_bytes = sparse_array_memory_max(bloom_bytes(&bloom));
         growth.item_bytes = item_growth(&bloom.rules, &bloom.layers[bloom.count - 1].shape);
         bloom_clear(&bloom);
     }
@@ -189,6 +189,11 @@ static bool began_as(const struct bloom *bloom, const struct bloom_rules *rules,
 
 static uint64_t word_growth_of_call(const struct kv_entry *entry, const struct call *call)
 {
+    /* Only a call with more than three arguments can have options, which may create a filter with
+     * other than the default parameters. */
+    if (call->argc <= 3) {
+        return 0;
+    }
     if (call->command->opcode == OPCODE_bf_loadchunk) {
         return header_growth(call).item_bytes;
     }
@@ -232,7 +237,7 @@ static uint64_t growth(const struct kv_entry *entry, const struct call *call, ui
     if (may_be_missing && request.may_create &&
         bloom_shape_first(&request.rules, request.capacity, request.rate, &first.shape)) {
         bytes += growth_from(&request.rules, &first, items, 0);
-        bytes += bloom == NULL || items == 0 ? bitmap_memory_max(first.shape.bytes) : 0;
+        bytes += bloom == NULL || items == 0 ? sparse_array_memory_max(first.shape.bytes) : 0;
     }
     return bytes;
 }

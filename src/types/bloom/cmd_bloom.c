@@ -3,7 +3,6 @@
  *
  * Writes are logged as they were sent.  As in Redis, they raise no keyspace event of their own.
  */
-#include "base/compare.h"
 #include "base/mem.h"
 #include "base/text.h"
 #include "command/args.h"
@@ -80,18 +79,6 @@ int bf_prepare(struct command_ctx *ctx)
     return !request_read(ctx, &request);
 }
 
-/* Returns false if a full filter of `bytes` would not fit in memory, so that it is refused at once
- * although it allocates lazily.  This is checked only if the command runs before it is logged (on
- * an overlay); the estimate in bloom_type.c makes the leader run it that way. */
-static bool can_be_filled(const struct command_ctx *ctx, uint64_t bytes)
-{
-    if (ctx->effects == NULL || bytes <= ROOM_UNASKED_BYTES) {
-        return true;
-    }
-    struct room room = room_measure(ctx->keyspace, ROOM_NO_PARTITION);
-    return bitmap_memory_max(bytes) <= min_u64(room.data_bytes, room.memory_bytes);
-}
-
 /* Creates the filter that the request describes in the empty `value`.  Returns an error message, or
  * NULL on success. */
 static const char *create(const struct command_ctx *ctx, const struct bloom_request *request,
@@ -104,7 +91,7 @@ static const char *create(const struct command_ctx *ctx, const struct bloom_requ
     }
     if (bloom_set_rules(bloom, &request->rules) &&
         bloom_shape_first(&request->rules, request->capacity, request->rate, &shape)) {
-        if (!can_be_filled(ctx, shape.bytes)) {
+        if (!room_for_filling(ctx, sparse_array_memory_max(shape.bytes))) {
             return no_room;
         }
         value->is_changed = bloom_add_layer(bloom, &shape, /* items= */ 0);
@@ -383,15 +370,6 @@ int bf_loadchunk_prepare(struct command_ctx *ctx)
     return !loadchunk_read(ctx, &iterator);
 }
 
-/* Returns true if the filter is being copied into a standby cluster, or by a restore.  These must
- * accept whatever their source held, such as a huge but empty last layer. */
-static bool takes_copy(const struct command_ctx *ctx)
-{
-    const struct keyspace *keyspace = ctx->keyspace;
-    const struct kv *kv = keyspace->partitions[keyspace_partition(keyspace, ctx->argv[1])];
-    return ctx->keeps_expired || kv_import_record(kv).room_until_ms > ctx->now_ms;
-}
-
 /* Creates a filter from the header chunk of BF.LOADCHUNK.  Returns an error message, or NULL on
  * success. */
 static const char *load_header(const struct command_ctx *ctx, struct items *value,
@@ -401,7 +379,8 @@ static const char *load_header(const struct command_ctx *ctx, struct items *valu
     if (!bloom_header_read(bloom, header)) {
         return bad_data;
     }
-    if (!can_be_filled(ctx, bloom_bytes(bloom)) && !takes_copy(ctx)) {
+    if (!room_for_filling(ctx, sparse_array_memory_max(bloom_bytes(bloom))) &&
+        !room_is_owed(ctx, ctx->argv[1])) {
         bloom_clear(bloom);
         return no_room;
     }

@@ -261,11 +261,7 @@ static struct growth of_type(const struct kv *kv, struct growth earlier, const s
          * argument. */
         growth.bytes = max_u64(bytes, (call->argc - 2) * word_bytes_at(&earlier, call->argv[1]));
         growth.filled_bytes = growth.bytes;
-        if (call->argc > 3) {
-            /* Only a call with more than three arguments can have options, which may create a value
-             * with other than the default parameters. */
-            note_shape(&growth, call->argv[1], ops->word_growth_of_call(entry, call));
-        }
+        note_shape(&growth, call->argv[1], ops->word_growth_of_call(entry, call));
     }
     return growth;
 }

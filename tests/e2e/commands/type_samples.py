@@ -66,6 +66,11 @@ SAMPLES = {
         change=lambda key, n: [("XADD", key, f"2-{n}", "f", n),
                                ("XREADGROUP", "GROUP", "g", "c", "COUNT", 1, "STREAMS", key, ">")],
         read=lambda key: [("XRANGE", key, "-", "+"), ("XPENDING", key, "g")]),
+    "CMSk-TYPE": Sample(
+        make=lambda key, items: [("CMS.INITBYDIM", key, len("".join(items)) // 8, 3),
+                                 ("CMS.INCRBY", key, *numbered(items)[1:], 1)],
+        change=lambda key, n: [("CMS.INCRBY", key, n, n, "a", 1), ("CMS.INCRBY", key, -n, 2)],
+        read=lambda key: [("CMS.INFO", key), ("CMS.QUERY", key, "a"), ("DUMP", key)]),
     "MBbloom--": Sample(    # the small one grows with its changes
         make=lambda key, items: [("BF.INSERT", key, "CAPACITY", len("".join(items)) * 2 // 3,
                                   "ITEMS", *items)],

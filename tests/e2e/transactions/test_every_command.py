@@ -37,13 +37,15 @@ for size, count in pairs({small = 2, large = 3}) do
   end
   redis.call('JSON.SET', 'json:' .. size, '$', cjson.encode({1, true, {pad, pad}, {a = 2}}))
   redis.call('BF.INSERT', 'bloom:' .. size, 'CAPACITY', 9 + 9 * #pad, 'ITEMS', 1, 2, 3, 4)
+  redis.call('CMS.INITBYDIM', 'cms:' .. size, 9 + #pad, 2)
   redis.call('HEXPIRE', 'hash:' .. size, 1000, 'FIELDS', 1, '1')
   redis.call('XGROUP', 'CREATE', 'stream:' .. size, '1', 0)
   redis.call('XREADGROUP', 'GROUP', '1', '1', 'COUNT', 1, 'STREAMS', 'stream:' .. size, '>')
 end
 redis.call('PFADD', 'hyperloglog', 1)"""
 KEYS = [f"{kind}:{size}"
-        for kind in ("string", "list", "set", "sorted-set", "hash", "stream", "bloom", "json")
+        for kind in ("string", "list", "set", "sorted-set", "hash", "stream", "bloom", "json",
+                     "cms")
         for size in ("small", "large")] + ["hyperloglog", "missing"]
 READ_ALL = """local all = {}
 for i, key in ipairs(ARGV) do all[i] = redis.call('DUMP', key) end
@@ -55,6 +57,8 @@ WORDS = {"pattern": "*", "by-pattern": "*:small", "get-pattern": "hash:*->1", "e
 BY_HAND = {
     "bf.loadchunk": "KEY 2 x",
     "bf.reserve": "KEY 0.01 10",
+    "cms.initbydim": "KEY 10 2",
+    "cms.initbyprob": "KEY 0.1 0.1",
     "geosearch": "KEY FROMMEMBER 1 BYRADIUS 1 km",
     "geosearchstore": "missing KEY FROMMEMBER 1 BYRADIUS 1 km",
     "json.debug": "MEMORY KEY",

@@ -308,6 +308,7 @@ static const struct argument {
     { " offset ", .choices = "0 0 1 2 7 40" },
     { " error error_rate ", .choices = "0.2 0.001" },
     { " capacity ", .choices = "1 1 2 3000" },
+    { " probability ", .choices = "0.3 0.3 0.3 0.01" },
     { " iterator ", .choices = "0 1 2 5" },
     { " path ", .choices = "$ $ $ . $.a .a $.b $..* $..* $.a[1:3] $..[?@>1]" },
     { " subcommand ", .choices = "memory" },
@@ -329,6 +330,8 @@ static void say_argument(struct drawing *drawing, const struct syntax_node *node
         say_one_of(drawing, "2 10 40");
     } else if (step_is(drawing->step, "select")) {
         say_database(drawing);
+    } else if (step_is(drawing->step, "cms.initbydim") && argument.say == NULL) {
+        say_one_of(drawing, slice_equal(node->name, slice_from("width")) ? "10 10 2000" : "2");
     } else if (argument.say != NULL) {
         argument.say(drawing);
     } else {
@@ -532,6 +535,7 @@ void step_make_read(struct round *round, struct step *out, struct slice type, co
         { "stream", "xrange", " - +" },
         { "zset", "zrange", " 0 -1 WITHSCORES" },
         { "MBbloom--", "bf.scandump", " 1" },
+        { "CMSk-TYPE", "cms.query", " 0 1 2 a" },
         { "ReJSON-RL", "json.get", "" },
     };
     uint32_t at = 0;

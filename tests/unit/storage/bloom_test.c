@@ -9,7 +9,7 @@
 #include "base/prng.h"
 #include "test.h"
 
-enum { COPIES = 3, BYTES_MAX = 1100 * BITMAP_PAGE_BYTES };
+enum { COPIES = 3, BYTES_MAX = 1100 * SPARSE_PAGE_BYTES };
 
 static uint64_t memory_bytes;
 static struct tree_heap heap = { .memory_bytes = &memory_bytes };
@@ -24,18 +24,19 @@ static void check_all_is_free(void)
     CHECK_EQ(memory_bytes, 0);
 }
 
-static void change_both(struct prng *prng, struct bitmap *bitmap, unsigned char *plain)
+static void change_both(struct prng *prng, struct sparse_array *bitmap, unsigned char *plain)
 {
     uint32_t bit = (uint32_t)prng_below(prng, UINT64_C(8) * bitmap->size);
     uint32_t at = bit / 8;
-    CHECK(bitmap_test(bitmap, bit) == (plain[at] >> bit % 8 & 1));
+    CHECK(sparse_array_test_bit(bitmap, bit) == (plain[at] >> bit % 8 & 1));
     if (prng_chance(prng, 9, 10)) {
         plain[at] |= (unsigned char)(1 << bit % 8);
-        bitmap_set(&heap, bitmap, &bit, 1);
+        sparse_array_set_bits(&heap, bitmap, &bit, 1);
     } else {
         size_t size = prng_below(prng, bitmap->size - at + 1) % 3000;
         memset(plain + at, (int)prng_below(prng, 3), size);
-        bitmap_write(&heap, bitmap, at, slice_make(plain + at, size), prng_chance(prng, 1, 2));
+        sparse_array_write(&heap, bitmap, at, slice_make(plain + at, size),
+                           prng_chance(prng, 1, 2));
     }
 }
 
@@ -45,31 +46,31 @@ TEST(copies_of_a_bitmap_change_apart)
     struct prng prng;
     prng_init(&prng, 1);
     for (const uint32_t *size = sizes; size < sizes + ARRAY_COUNT(sizes); size++) {
-        struct bitmap bitmaps[COPIES] = { bitmap_make(*size), bitmap_make(*size),
-                                          bitmap_make(*size) };
+        struct sparse_array bitmaps[COPIES] = { sparse_array_make(*size), sparse_array_make(*size),
+                                                sparse_array_make(*size) };
         unsigned char(*plain)[BYTES_MAX] = mem_zalloc(COPIES * sizeof(*plain));
         for (uint32_t step = 1; step < 5000; step++) {
             uint64_t one = prng_below(&prng, COPIES);
             change_both(&prng, &bitmaps[one], plain[one]);
             if (step % 100 == 0) {
-                bitmap_free(&heap, &bitmaps[one]);
-                bitmaps[one] = bitmap_share(&bitmaps[(one + 1) % COPIES]);
+                sparse_array_free(&heap, &bitmaps[one]);
+                bitmaps[one] = sparse_array_share(&bitmaps[(one + 1) % COPIES]);
                 memcpy(plain[one], plain[(one + 1) % COPIES], *size);
             }
         }
         for (uint32_t i = 0; i < COPIES; i++) {
             struct buffer bytes = { 0 };
-            bitmap_read(&bitmaps[i], 0, *size, &bytes);
+            sparse_array_read(&bitmaps[i], 0, *size, &bytes);
             CHECK(slice_equal(buffer_slice(&bytes), slice_make(plain[i], *size)));
-            CHECK(bitmaps[i].memory <= bitmap_memory_max(*size));
-            bitmap_free(&heap, &bitmaps[i]);
+            CHECK(bitmaps[i].memory <= sparse_array_memory_max(*size));
+            sparse_array_free(&heap, &bitmaps[i]);
             buffer_free(&bytes);
         }
         mem_free(plain);
         check_all_is_free();
     }
     CHECK_EQ(seals_broken, 0);
-    CHECK(bitmap_memory_max(10000000) < 11000000);
+    CHECK(sparse_array_memory_max(10000000) < 11000000);
 }
 
 static struct items_large *filter_new(void)

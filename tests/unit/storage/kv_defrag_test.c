@@ -280,8 +280,8 @@ TEST(filters_move_when_their_neighbours_are_gone)
         CHECK(bloom_set_rules(filters[i], &rules) && bloom_add_layer(filters[i], &shape, 0));
         CHECK(bloom_add_layer(filters[i], &shape, 0));
     }
-    for (uint32_t at = 0; at < bloom_bytes(filters[0]); at += BITMAP_PAGE_BYTES) {
-        for (uint32_t i = 0; i < FILTERS && at / BITMAP_PAGE_BYTES % 100 < 60; i++) {
+    for (uint32_t at = 0; at < bloom_bytes(filters[0]); at += SPARSE_PAGE_BYTES) {
+        for (uint32_t i = 0; i < FILTERS && at / SPARSE_PAGE_BYTES % 100 < 60; i++) {
             CHECK(bloom_write(filters[i], at, slice_from("x"), /* is_sparse= */ false));
         }
     }
