@@ -28,15 +28,15 @@ def compare(both: list[servers.Server], create: str, load: str, slices: int) -> 
 
 
 def measure(slices: int, prefixes: tuple[str, ...] = ("",)) -> None:
-    if "REDISBLOOM" not in os.environ or "REDIS8" not in os.environ:
-        print("sketches: $REDIS8 and $REDISBLOOM have to name Redis and its module")
+    if "REDISBLOOM" not in os.environ or "REDIS_8_SERVER" not in os.environ:
+        print("sketches: $REDIS_8_SERVER and $REDISBLOOM have to name Redis and its module")
         return
     with tempfile.TemporaryDirectory(prefix="minidb-bench-") as directory:
         both = [servers.minidb(os.path.join(directory, "minidb"), "--appendfsync", "everysec")]
         try:
             both.append(servers.redis(
                 "--save", "", "--appendonly", "yes", "--loadmodule", os.environ["REDISBLOOM"],
-                directory=directory, program=os.environ["REDIS8"] + "/bin/redis-server"))
+                directory=directory, program=os.environ["REDIS_8_SERVER"]))
             for create, load in LOADS:
                 if load.startswith(prefixes):
                     compare(both, create, load, slices)

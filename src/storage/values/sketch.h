@@ -90,7 +90,7 @@ static inline void *sketch_header(const struct sketch *sketch)
 }
 
 /* Verifies the header's checksum.  If it returns false, the sketch must not be used. */
-MUST_USE bool sketch_is_whole(const struct sketch *sketch);
+bool sketch_is_whole(const struct sketch *sketch);
 
 /* ── shapes ──────────────────────────────────────────────────────────────────────────────────── */
 
@@ -117,7 +117,7 @@ uint64_t sketch_bytes(const struct sketch *sketch);
 /* Returns the number of allocated pages. */
 uint64_t sketch_pages(const struct sketch *sketch);
 
-/* ── cells of `size` bytes, a power of two up to 64; sparse_array.h also has ranges of bytes ──── */
+/* ── cells of `size` bytes, a power of two up to 64; sparse_array.h also has ranges of bytes ─── */
 
 static inline const void *sketch_cell(const struct sketch *sketch, uint32_t array, uint32_t index,
                                       uint32_t size)

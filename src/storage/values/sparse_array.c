@@ -337,7 +337,7 @@ void sparse_array_set_bits(struct tree_heap *heap, struct sparse_array *array, c
     }
 }
 
-/* ── cells ─────────────────────────────────────────────────────────────────────────────────────── */
+/* ── cells ───────────────────────────────────────────────────────────────────────────────────── */
 
 const void *sparse_array_cell(const struct sparse_array *array, uint32_t offset)
 {

@@ -48,7 +48,7 @@ uint32_t sparse_array_defrag(struct mover *mover, struct sparse_array *array, ui
  * allocated. */
 uint64_t sparse_array_memory_max(uint64_t size);
 
-/* ── bits ──────────────────────────────────────────────────────────────────────────────────────── */
+/* ── bits ────────────────────────────────────────────────────────────────────────────────────── */
 
 /* Returns whether a bit is set; bits are numbered from each byte's lowest.  It verifies the
  * checksum only if the bit is 0, and leaves the other case to sparse_array_check_bit. */
@@ -57,7 +57,7 @@ void sparse_array_check_bit(const struct sparse_array *array, uint32_t bit);
 void sparse_array_set_bits(struct tree_heap *heap, struct sparse_array *array, const uint32_t *bits,
                            size_t count);
 
-/* ── cells: each must lie within one cache line, as do those of 1, 2, 4, 8, 16, 32 or 64 bytes ── */
+/* ── cells: each must lie within one cache line ──────────────────────────────────────────────── */
 
 /* Returns the cell at the byte `offset`, after verifying its cache line.  The pointer may be read
  * up to the end of that line, until the array changes. */
@@ -77,7 +77,7 @@ struct sparse_edit sparse_array_edit(struct tree_heap *heap, struct sparse_array
                                      uint32_t offset);
 void sparse_edit_end(struct sparse_edit edit);
 
-/* ── bytes: the range must be within the array, and its checksums are verified ─────────────────── */
+/* ── bytes: the range must be within the array, and its checksums are verified ───────────────── */
 
 void sparse_array_get(const struct sparse_array *array, uint32_t offset, size_t size, void *out);
 /* Appends `size` bytes from `offset` on to `out`. */
