@@ -565,6 +565,14 @@ _Static_assert(RAFT_OUTBOX_MAX >= RAFT_PEERS_MAX * (RAFT_APPENDS_PER_STEP + 4),
 /* The kernel allows a Unix socket no longer path. */
 enum { UNIX_SOCKET_PATH_BYTES_MAX = 107 };
 
+/* Time series.  Commands meet the first two when they run from the log. */
+enum {
+    SERIES_LABELS_BYTES_MAX = 256 << 10, /* of one series: they are one row */
+    SERIES_RULES_MAX = 1024,             /* of one source: each sample visits them all */
+    SERIES_EMPTY_BUCKETS_MAX = 1 << 22,  /* of one range: two samples can span 2^63 */
+    SERIES_SHOWN_CHUNKS_MAX = 4096,      /* by TS.INFO DEBUG: some milliseconds */
+};
+
 /* Bloom filters.  Commands meet these when they run from the log, so they are part of its format. */
 enum {
     BLOOM_BYTES_MAX = 512 << 20,      /* of all layers: a bit's number fits 32 bits */

@@ -22,8 +22,8 @@
 
 enum {
     DOUBLE_TEXT_BYTES_MAX = 5 << 10, /* Redis's bound on the text of a floating point number */
-    DOUBLE_DIGITS_MAX = 17,          /* digits that identify any double */
-    DOUBLE_DIGITS_SAFE = 15,         /* digits that any double keeps */
+    DOUBLE_DIGITS_MAX = TEXT_DOUBLE_DIGITS_MAX,
+    DOUBLE_DIGITS_SAFE = 15, /* digits that any double keeps */
 };
 
 /* ── integers ────────────────────────────────────────────────────────────────────────────────── */
@@ -246,8 +246,7 @@ static int digits_by_integers(double value, char *digits, int *out_point)
     }
 }
 
-/* The shortest digits that read back to `value`, which is finite and positive. */
-static int shortest_digits(double value, char *digits, int *out_point)
+int text_shortest_digits(double value, char digits[TEXT_DOUBLE_DIGITS_MAX], int *out_point)
 {
     int count = value >= 0x1p-46 && value < 0x1p52 ? digits_by_integers(value, digits, out_point)
                                                    : digits_by_library(value, digits, out_point);
@@ -309,7 +308,7 @@ size_t text_from_double(double value, char *out)
     }
     char digits[DOUBLE_DIGITS_MAX];
     int point = 0;
-    int count = shortest_digits(value, digits, &point);
+    int count = text_shortest_digits(value, digits, &point);
     size_t size = sign + double_layout(digits, count, point, out + sign);
     ASSERT(size < TEXT_DOUBLE_BYTES_MAX);
     return size;

@@ -8,8 +8,9 @@
 #include <stdint.h>
 
 enum {
-    TEXT_I64_BYTES_MAX = 21,    /* sign, 19 digits, room for a NUL */
-    TEXT_DOUBLE_BYTES_MAX = 32, /* shortest form that reads back equal */
+    TEXT_I64_BYTES_MAX = 21,     /* sign, 19 digits, room for a NUL */
+    TEXT_DOUBLE_BYTES_MAX = 32,  /* shortest form that reads back equal */
+    TEXT_DOUBLE_DIGITS_MAX = 17, /* digits that identify any double */
 };
 
 static inline char text_lower(char c)
@@ -46,6 +47,9 @@ size_t text_from_u64(uint64_t value, char *out);
 /* Shortest decimal that reads back to the same double; inf, -inf, nan; integers without a point. No
  * NUL. */
 size_t text_from_double(double value, char *out);
+/* Writes the digits of that decimal for a finite, positive value, and returns their count.  The
+ * value is 0.d1d2d3... * 10^point. */
+int text_shortest_digits(double value, char digits[TEXT_DOUBLE_DIGITS_MAX], int *out_point);
 /* Redis's glob: * ? [set] [^set] [a-z] \escape.  Iterative.  A pattern of up to
  * TEXT_GLOB_SURE_BYTES is always decided.  A longer one is given up where it costs more than any of
  * those: then nobody knows whether it matches, and whoever asked must say so. */

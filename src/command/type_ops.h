@@ -52,7 +52,7 @@ struct type_ops {
     unsigned char (*rdb_form)(const struct items *value, const struct rdb_dialect *dialect);
     /* Appends about `bytes` more bytes of the value's RDB encoding, which follows the type byte.
      * `cursor` is 0 at first, and then the previous call's result; a result of 0 means the end.
-     * For a module's value it writes the id and the fields. */
+     * For a module's value it writes the id and the fields.  The key is value->name. */
     uint64_t (*rdb_write)(struct buffer *out, const struct items *value, uint64_t cursor,
                           size_t bytes, const struct rdb_dialect *dialect);
     /* Estimates the size of the value's RDB encoding.  If the pointer is NULL, the estimate is

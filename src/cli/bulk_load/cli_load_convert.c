@@ -33,6 +33,7 @@ enum load_conversion load_convert(const struct rdb_dialect *dialect, struct rdb_
     /* Drop the fields that have expired, because they would reappear if the target cannot store
      * their expiry times. */
     items->now_ms = cli_wall_ms();
+    items->name = record->key;
     if (is_read && (!expires || items_count(items) > 0)) {
         result = expires && dialect->fields == RDB_FIELDS_NONE ? LOAD_WITHOUT_EXPIRIES : LOAD_FITS;
         room->size = 0;

@@ -337,6 +337,11 @@ static const char *write_run(struct replay *replay, const struct command *comman
     if (command_prepare(&ctx) == 0) {
         ctx.now_ms = STILL_MS;
         ctx.now_ms = time_for(replay, &ctx);
+        if (strcmp(command_container(ctx.command)->group, "timeseries") == 0) {
+            /* Redis logs TS.INCRBY without its time, and takes the present when it loads that. */
+            ctx.now_ms = replay->now_ms;
+            ctx.keeps_expired = true;
+        }
         ctx.command->run(&ctx);
     }
     reply_end(&reply);

@@ -157,6 +157,7 @@ static bool put_part(struct kv_view *view, struct buffer *out)
     }
     struct items items;
     items_of(&items, entry);
+    items.name = database_bare(kv_entry_key(entry));
     bool is_catalog = database_is_catalog(kv_entry_key(entry));
     *rank = is_catalog ? catalog_put_records(entry, *rank, READOUT_PIECE_BYTES, out)
                        : rdb_put_part(out, &items, *rank, READOUT_PIECE_BYTES - out->size,
@@ -186,6 +187,7 @@ static void put_entry(struct readout_part *part, const struct kv_entry *entry, s
     if (kv_entry_large(entry) != NULL) {
         kv_view_part_begin(part->view, entry);
     } else {
+        items.name = database_bare(kv_entry_key(entry));
         (void)rdb_put_part(out, &items, 0, SIZE_MAX, &rdb_own_dialect);
     }
 }

@@ -80,6 +80,9 @@ struct items {
     /* Hash fields that have expired by this time are treated as missing.  With 0, all fields are
      * visible. */
     uint64_t now_ms;
+    /* The key without its database, for types whose RDB encoding repeats it.  Only code that writes
+     * RDB for others to load sets it, so that digests depend on the value alone. */
+    struct slice name;
     char room[ITEMS_SMALL_BYTES_MAX];
 };
 

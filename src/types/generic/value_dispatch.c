@@ -139,5 +139,6 @@ void rdb_put_entry(struct buffer *out, const struct kv_entry *entry, uint64_t no
     }
     items_of(&items, entry);
     items.now_ms = now_ms;
+    items.name = database_bare(kv_entry_key(entry));
     rdb_put_items(out, &items);
 }

@@ -10,13 +10,17 @@
  */
 #include "request/exec/txn/coordinator/run/run.h"
 
+#include "base/compare.h"
 #include "base/mem.h"
 #include "base/text.h"
 #include "command/xread_key_positions.h"
 #include "db/notify/per_commit_event_limit.h"
 #include "document/jsonpath.h"
+#include "network/protocol/reply_check.h"
 #include "storage/values/value_ops.h"
 #include "types/generic/blocking_key_readiness.h"
+
+#include <stdlib.h>
 
 /* ── parts ───────────────────────────────────────────────────────────────────────────────────── */
 
@@ -168,6 +172,88 @@ static bool are_triples_independent(const struct command_ctx *ctx)
         are_independent = doc_path_is_simple(ctx->argv[at]);
     }
     return are_independent;
+}
+
+/* A key and its arguments in a command whose reply has one element for each such tuple. */
+struct tuple {
+    const struct slice *words;
+    /* Where the tuple's element lies in parts->said. */
+    size_t said_at, said_size;
+};
+
+static int compare_places(const void *one, const void *other)
+{
+    const struct tuple *a = one, *b = other;
+    return (a->words > b->words) - (a->words < b->words);
+}
+
+static int compare_keys(const void *one, const void *other)
+{
+    const struct tuple *a = one, *b = other;
+    int order = slice_compare(a->words[0], b->words[0]);
+    return order != 0 ? order : compare_places(a, b);
+}
+
+/* Runs one call with the first of `count` tuples and those after it that have the same key.
+ * Returns how many that is.  `argv` has room for all of them. */
+static uint32_t run_tuples_of_key(struct parts *parts, struct tuple *tuples, uint32_t count,
+                                  struct slice *argv)
+{
+    enum { BYTES_MAX = 256 << 10 };
+    uint32_t step = (uint32_t)parts->ctx->command->key_step, argc = 1, taken = 0;
+    for (size_t bytes = 0; taken < count && bytes < BYTES_MAX &&
+                           slice_equal(tuples[taken].words[0], tuples[0].words[0]);
+         taken++) {
+        for (uint32_t i = 0; i < step; i++) {
+            argv[argc] = tuples[taken].words[i];
+            bytes += argv[argc++].size + VARINT_BYTES_MAX;
+        }
+    }
+    struct slice said = run_part(parts, parts->ctx->command, argc, argv);
+    /* An error of the whole call stands for each of its tuples. */
+    bool is_array = said.data[0] == '*' && !is_null(said);
+    struct slice rest = is_array ? behind_head(said) : said;
+    for (uint32_t i = 0; i < taken; i++) {
+        size_t size = reply_value_size(rest);
+        tuples[i].said_at = (size_t)(rest.data - parts->said.data);
+        tuples[i].said_size = size;
+        rest = is_array ? slice_make(rest.data + size, rest.size - size) : rest;
+        parts->workspace->must_fetch |= size == 0;
+    }
+    return taken;
+}
+
+/* Runs TS.MADD once for each key, with all samples of that key.  So many samples cost no more round
+ * trips than one, and never make it cheaper to fetch the value.  While keyspace events are on, only
+ * neighbours are joined, which keeps the events in order. */
+static bool run_tuples(struct parts *parts)
+{
+    const struct command_ctx *ctx = parts->ctx;
+    uint32_t step = (uint32_t)ctx->command->key_step, count = (ctx->argc - 1) / step;
+    struct tuple *tuples = mem_alloc(count * sizeof(*tuples));
+    struct slice *argv = mem_alloc(ctx->argc * sizeof(*argv));
+    for (uint32_t i = 0; i < count; i++) {
+        tuples[i] = (struct tuple){ .words = &ctx->argv[1 + i * step] };
+    }
+    if (ctx->keyspace->event_classes == 0) {
+        qsort(tuples, count, sizeof(*tuples), compare_keys);
+    }
+    argv[0] = ctx->argv[0];
+    for (uint32_t at = 0; at < count;) {
+        at += run_tuples_of_key(parts, &tuples[at], count - at, argv);
+    }
+    bool is_whole = are_answered(parts) && !parts->workspace->must_fetch;
+    if (is_whole) {
+        qsort(tuples, count, sizeof(*tuples), compare_places);
+        reply_array(ctx->reply, count);
+    }
+    for (uint32_t i = 0; is_whole && i < count; i++) {
+        reply_replay(ctx->reply,
+                     slice_make(parts->said.data + tuples[i].said_at, tuples[i].said_size));
+    }
+    mem_free(argv);
+    mem_free(tuples);
+    return is_whole;
 }
 
 /* Runs LMPOP, BLPOP and their like with one key at a time, until a key has an element. */
@@ -335,6 +421,8 @@ static parts_fn *parts_of(const struct command_ctx *ctx)
     }
     case COMMAND_ID_json_mset:
         return are_triples_independent(ctx) ? run_triples : NULL;
+    case COMMAND_ID_ts_madd:
+        return run_tuples;
     default:
         return ctx->command->keys == KEYS_STREAMS     ? run_streams
                : ctx->command->spread == SPREAD_SPLIT ? run_by_key

@@ -1,0 +1,39 @@
+/*
+ * series_rules.h — the stored form of a time series' compaction rules.
+ *
+ * A rule is a row of the source's tree `members`, in the order of creation.  Its key is the name of
+ * the destination, and its value nine u64: duration, alignment, the open bucket, and of the fold
+ * its flags (1: is_mean, 2: has_neighbour, + 4 * the aggregator), count, value, other, begun and
+ * previous.
+ *
+ * The fold of the open bucket is stored, because the source's samples do not determine it: retention
+ * may be shorter than a bucket, and samples from before the rule do not count.
+ */
+#pragma once
+
+#include "storage/series/series.h"
+#include "storage/series/series_fold.h"
+
+#define SERIES_NO_BUCKET UINT64_MAX
+
+struct series_rule {
+    /* The order of the rule's row, or 0 for a rule that is not stored yet. */
+    uint64_t place;
+    /* The destination's name.  In a rule that was read it is valid until the series changes. */
+    struct slice destination;
+    uint64_t duration, alignment;
+    /* The start of the bucket that `fold` is about, or SERIES_NO_BUCKET before the first sample. */
+    uint64_t open;
+    struct series_fold fold;
+};
+
+uint32_t series_rules_count(const struct series *series);
+/* Reads the rule at a position that counts from 0.  Returns false if there is none. */
+MUST_USE bool series_rule_at(const struct series *series, uint32_t position,
+                             struct series_rule *out);
+bool series_rule_is_valid(const struct series_rule *rule);
+/* Stores a valid rule at its place, or else after all others.  Its destination must not point into
+ * the series. */
+void series_rule_put(const struct series *series, const struct series_rule *rule);
+
+bool series_rule_row_is_valid(const struct tree_item *row);

@@ -1,0 +1,262 @@
+/*
+ * series_emit.c — see series_emit.h.
+ *
+ * A change is written in three steps: deletions, settings, and new samples in order of time.  In
+ * that order the receiver's horizon never passes the final one, so its retention neither refuses nor
+ * drops a sample that is to stay.  Samples that fall to retention need no command.
+ */
+#include "types/timeseries/series_emit.h"
+
+#include "base/compare.h"
+#include "base/text.h"
+#include "storage/btree/tree_diff.h"
+#include "storage/series/series_samples.h"
+#include "types/timeseries/series_arguments.h"
+
+#include <float.h>
+
+/* ── commands ────────────────────────────────────────────────────────────────────────────────── */
+
+static void emit_double(struct emitter *out, double value)
+{
+    char text[TEXT_DOUBLE_BYTES_MAX];
+    emit_word(out, slice_make(text, text_from_double(value, text)));
+}
+
+/* Every option is given, so that no label is taken for one, and the receiver's defaults do not
+ * matter. */
+static void emit_settings(struct emitter *out, const char *command,
+                          const struct series_settings *settings)
+{
+    emit_command(out, command);
+    emit_text(out, "RETENTION");
+    emit_number(out, (int64_t)settings->retention_ms);
+    emit_text(out, "ENCODING");
+    emit_text(out, settings->is_uncompressed ? "UNCOMPRESSED" : "COMPRESSED");
+    emit_text(out, "CHUNK_SIZE");
+    emit_number(out, (int64_t)settings->chunk_size);
+    emit_text(out, "DUPLICATE_POLICY");
+    emit_text(out, series_policy_name(settings->policy));
+    emit_text(out, "IGNORE");
+    emit_number(out, (int64_t)settings->ignored_ms);
+    emit_double(out, settings->ignored_difference);
+}
+
+static void emit_labels(struct emitter *out, const struct series *series)
+{
+    struct wire labels = wire_of(series_labels(series));
+    emit_text(out, "LABELS");
+    for (struct series_label label; series_label_next(&labels, &label);) {
+        emit_word(out, label.name);
+        emit_word(out, label.value);
+    }
+}
+
+static void emit_add(struct emitter *out, struct series_sample sample, const char *policy)
+{
+    /* TS.ADD takes no infinite value, but a sum can overflow to one. */
+    bool is_infinite = isinf(sample.value);
+    for (int part = 0; part <= is_infinite; part++) {
+        emit_command(out, "TS.ADD");
+        emit_number(out, (int64_t)sample.time);
+        emit_double(out, is_infinite ? copysign(DBL_MAX, sample.value) : sample.value);
+        emit_text(out, "ON_DUPLICATE");
+        emit_text(out, part == 0 ? policy : "SUM");
+    }
+}
+
+static bool has_filter(const struct series *series)
+{
+    return series->settings.ignored_ms > 0 || series->settings.ignored_difference > 0;
+}
+
+/* ── a whole series ──────────────────────────────────────────────────────────────────────────── */
+
+/* IGNORE is set last, because it would apply to the samples of TS.MADD. */
+static void emit_whole(struct emitter *out, const struct series *series)
+{
+    enum { SAMPLE_BYTES_MIN = 20 };
+    struct series_settings unfiltered = series->settings;
+    struct series_cursor cursor;
+    if (!emit_has_room(out, series_count(series) * (SAMPLE_BYTES_MIN + out->key.size))) {
+        return;
+    }
+    if (has_filter(series)) {
+        unfiltered.ignored_ms = 0;
+        unfiltered.ignored_difference = 0;
+    }
+    emit_settings(out, "TS.CREATE", &unfiltered);
+    emit_labels(out, series);
+    series_cursor_begin(&cursor, series, 0, SERIES_TIME_MAX, /* is_reverse= */ false);
+    for (struct series_sample sample; !out->is_lost && series_cursor_next(&cursor, &sample);) {
+        if (isinf(sample.value)) {
+            emit_add(out, sample, "LAST");
+            continue;
+        }
+        if (!emit_batch(out, "TS.MADD")) {
+            emit_word(out, out->key);
+        }
+        emit_number(out, (int64_t)sample.time);
+        emit_double(out, sample.value);
+    }
+    if (has_filter(series)) {
+        emit_settings(out, "TS.ALTER", &series->settings);
+    }
+}
+
+/* ── a change ────────────────────────────────────────────────────────────────────────────────── */
+
+/* The times from `from` to `to`, between which two versions of a series may differ. */
+struct span {
+    uint64_t from, to;
+};
+
+/* Appends a span that ends no earlier than the others, and joins it with those that it touches. */
+static void span_add(struct buffer *spans, struct span span)
+{
+    for (struct span last; spans->size > 0; spans->size -= sizeof(last)) {
+        memcpy(&last, spans->data + spans->size - sizeof(last), sizeof(last));
+        if (last.to + 1 < span.from) {
+            break;
+        }
+        span = (struct span){ min_u64(last.from, span.from), max_u64(last.to, span.to) };
+    }
+    buffer_append(spans, &span, sizeof(span));
+}
+
+/* Returns the time after the last row that ends before `time`. */
+static uint64_t row_begin(const struct series *series, uint64_t time)
+{
+    const struct tree *rows = &series->large->ranked;
+    struct tree_item row;
+    return tree_at(rows, tree_rank(rows, time, slice_from("")) - 1, &row) ? row.order + 1 : 0;
+}
+
+static void spans_find(const struct series *old, const struct series *new, struct buffer *spans)
+{
+    uint64_t horizon = series_horizon(new);
+    struct tree_diff diff;
+    if (horizon < series_horizon(old)) {
+        span_add(spans, (struct span){ horizon, series_horizon(old) - 1 });
+    }
+    tree_diff_begin(&diff, &old->large->ranked, &new->large->ranked);
+    for (struct tree_difference row; tree_diff_next(&diff, &row);) {
+        uint64_t last = row.has_new ? row.new.order : row.old.order;
+        if (last >= horizon) {
+            uint64_t first = min_u64(row_begin(old, last), row_begin(new, last));
+            span_add(spans, (struct span){ max_u64(first, horizon), last });
+        }
+    }
+}
+
+/* A walk over one version of a series that follows a walk over the other. */
+struct follower {
+    struct series_cursor cursor;
+    bool has_sample;
+    struct series_sample sample;
+};
+
+static void follower_begin(struct follower *follower, const struct series *series, struct span span)
+{
+    series_cursor_begin(&follower->cursor, series, span.from, span.to, /* is_reverse= */ false);
+    follower->has_sample = series_cursor_next(&follower->cursor, &follower->sample);
+}
+
+/* Moves to the first sample from `time` on, and returns true if it has exactly that time. */
+static bool follower_reaches(struct follower *follower, uint64_t time)
+{
+    while (follower->has_sample && follower->sample.time < time) {
+        follower->has_sample = series_cursor_next(&follower->cursor, &follower->sample);
+    }
+    return follower->has_sample && follower->sample.time == time;
+}
+
+static bool is_same(double one, double other)
+{
+    return series_bits_of(one) == series_bits_of(other);
+}
+
+/* Returns true if ON_DUPLICATE LAST replaces the value `old` by `new`.  It keeps a number rather
+ * than NaN, and it is subject to IGNORE, for which 0 and -0 are always equal. */
+static bool can_replace(const struct series *series, double old, double new)
+{
+    return !has_filter(series) && !isnan(new) && old != new;
+}
+
+static void emit_deletions(struct emitter *out, const struct series *old, const struct series *new,
+                           struct span span)
+{
+    struct series_cursor cursor;
+    struct follower now;
+    follower_begin(&now, new, span);
+    series_cursor_begin(&cursor, old, span.from, span.to, /* is_reverse= */ false);
+    for (struct series_sample was; !out->is_lost && series_cursor_next(&cursor, &was);) {
+        bool is_there = follower_reaches(&now, was.time);
+        if (is_there && (is_same(was.value, now.sample.value) ||
+                         can_replace(new, was.value, now.sample.value))) {
+            continue;
+        }
+        uint64_t end = is_there ? was.time : now.has_sample ? now.sample.time - 1 : span.to;
+        emit_command(out, "TS.DEL");
+        emit_number(out, (int64_t)was.time);
+        emit_number(out, (int64_t)end);
+        series_cursor_begin(&cursor, old, end + 1, span.to, /* is_reverse= */ false);
+    }
+}
+
+static void emit_additions(struct emitter *out, const struct series *old, const struct series *new,
+                           struct span span)
+{
+    struct series_cursor cursor;
+    struct follower was;
+    follower_begin(&was, old, span);
+    series_cursor_begin(&cursor, new, span.from, span.to, /* is_reverse= */ false);
+    for (struct series_sample now; !out->is_lost && series_cursor_next(&cursor, &now);) {
+        if (!follower_reaches(&was, now.time) || !is_same(was.sample.value, now.value)) {
+            emit_add(out, now, has_filter(new) ? "FIRST" : "LAST");
+        }
+    }
+}
+
+static void emit_alteration(struct emitter *out, const struct series *old, const struct series *new)
+{
+    const struct series_settings *was = &old->settings, *now = &new->settings;
+    bool has_other_labels = old->large->members.root != new->large->members.root &&
+                            !slice_equal(series_labels(old), series_labels(new));
+    if (has_other_labels || was->retention_ms != now->retention_ms ||
+        was->chunk_size != now->chunk_size || was->policy != now->policy ||
+        was->ignored_ms != now->ignored_ms ||
+        !is_same(was->ignored_difference, now->ignored_difference)) {
+        emit_settings(out, "TS.ALTER", now);
+    }
+    if (has_other_labels) {
+        emit_labels(out, new);
+    }
+}
+
+static void emit_change(struct emitter *out, const struct series *old, const struct series *new)
+{
+    CLEANUP(buffer_free) struct buffer found = { 0 };
+    spans_find(old, new, &found);
+    const struct span *spans = (const struct span *)(void *)found.data;
+    size_t count = found.size / sizeof(*spans);
+    for (size_t i = 0; i < count && spans[i].from <= old->newest; i++) {
+        emit_deletions(out, old, new, spans[i]);
+    }
+    emit_alteration(out, old, new);
+    for (size_t i = 0; i < count; i++) {
+        emit_additions(out, old, new, spans[i]);
+    }
+}
+
+bool series_emit(const struct items *before, const struct items *after, struct emitter *out)
+{
+    struct series new = series_of(after->large);
+    if (before == NULL) {
+        emit_whole(out, &new);
+    } else if (out->is_edit) {
+        struct series old = series_of(before->large);
+        emit_change(out, &old, &new);
+    }
+    return before == NULL || out->is_edit;
+}

@@ -1,0 +1,287 @@
+/*
+ * series_scan.c — see series_scan.h.
+ */
+#include "types/timeseries/series_scan.h"
+
+#include "base/compare.h"
+
+#include <stdlib.h>
+
+/* The work of finding a row of the series, and of one value of the result. */
+enum { ROW_WORK = 16, VALUE_WORK = 8 };
+
+void series_scan_begin(struct series_scan *scan, const struct series *series,
+                       const struct series_query *query)
+{
+    uint64_t from = query->from, to = query->to;
+    if (query->times_count > 0) {
+        from = max_u64(from, query->times[0]);
+        to = min_u64(to, query->times[query->times_count - 1]);
+    }
+    series_cursor_begin(&scan->cursor, series, from, to, query->is_reverse);
+    scan->series = series;
+    scan->query = query;
+    scan->work = scan->rows = scan->empty_buckets = 0;
+    scan->is_drained = scan->is_open = scan->has_opened = scan->knows_sides = false;
+    scan->twa = NULL;
+    for (uint32_t i = 0; i < query->aggregators_count; i++) {
+        scan->folds[i] = series_fold_begin(query->aggregators[i]);
+        scan->twa = query->aggregators[i] == SERIES_TWA ? &scan->folds[i] : scan->twa;
+    }
+    scan->has_gap = query->shows_empty && scan->twa != NULL && query->from <= query->to;
+    scan->gap_time = query->is_reverse ? query->to : query->from;
+}
+
+/* ── samples ─────────────────────────────────────────────────────────────────────────────────── */
+
+static bool passes(const struct series_query *query, uint64_t time, double value)
+{
+    return (!query->filters_values || (value >= query->least && value <= query->most)) &&
+           (query->times_count == 0 ||
+            bsearch(&time, query->times, query->times_count, sizeof(time), compare_u64) != NULL);
+}
+
+static void refill(struct series_scan *scan)
+{
+    const struct series_query *query = scan->query;
+    struct series_batch *batch = &scan->cursor.batch;
+    scan->is_drained = !series_cursor_fill(&scan->cursor);
+    scan->work += ROW_WORK + (uint64_t)batch->count * series_query_columns(query);
+    if (!query->filters_values && query->times_count == 0) {
+        return;
+    }
+    uint32_t kept = 0;
+    scan->work += (uint64_t)batch->count * (query->times_count > 0 ? VALUE_WORK : 1);
+    for (uint32_t i = 0; i < batch->count; i++) {
+        batch->times[kept] = batch->times[i];
+        batch->values[kept] = batch->values[i];
+        kept += passes(query, batch->times[i], batch->values[i]);
+    }
+    batch->count = kept;
+}
+
+static struct series_sample next_sample(const struct series_scan *scan)
+{
+    const struct series_cursor *cursor = &scan->cursor;
+    return (struct series_sample){ cursor->batch.times[cursor->at],
+                                   cursor->batch.values[cursor->at] };
+}
+
+/* Finds the last number before `time` if `is_before`, and otherwise the first from `time` on.  The
+ * query's range and filters do not apply. */
+static struct series_neighbour neighbour_of(struct series_scan *scan, uint64_t time, bool is_before)
+{
+    struct series_neighbour found = { 0 };
+    struct series_cursor cursor;
+    if (is_before && time == 0) {
+        return found;
+    }
+    series_cursor_begin(&cursor, scan->series, is_before ? 0 : time,
+                        is_before ? time - 1 : SERIES_TIME_MAX, is_before);
+    scan->work += SERIES_CHUNK_SAMPLES;
+    while (!found.is_there && series_cursor_next(&cursor, &found.sample)) {
+        found.is_there = !isnan(found.sample.value);
+        scan->work += 1;
+    }
+    return found;
+}
+
+/* ── buckets ─────────────────────────────────────────────────────────────────────────────────── */
+
+static bool bucket_has(struct series_bucket bucket, uint64_t time)
+{
+    return time - bucket.start < bucket.end - bucket.start;
+}
+
+/* Returns the part of the current bucket over which twa averages. */
+static struct series_bucket clipped(const struct series_scan *scan)
+{
+    return (struct series_bucket){ max_u64(scan->bucket.start, scan->query->from),
+                                   min_u64(scan->bucket.end, scan->query->to) };
+}
+
+/* Finds the numbers on both sides of the current bucket's start.  A run of empty buckets has the
+ * same ones, so they are looked up once. */
+static void sides_find(struct series_scan *scan)
+{
+    uint64_t start = clipped(scan).start;
+    if (!scan->knows_sides || (scan->before.is_there && scan->before.sample.time >= start) ||
+        (scan->after.is_there && scan->after.sample.time < start)) {
+        scan->before = neighbour_of(scan, start, /* is_before= */ true);
+        scan->after = neighbour_of(scan, start, /* is_before= */ false);
+        scan->knows_sides = true;
+        if (scan->before.is_there != scan->after.is_there) {
+            bool is_before = scan->before.is_there;
+            uint64_t time = is_before ? scan->before.sample.time : scan->after.sample.time + 1;
+            scan->beyond = neighbour_of(scan, time, is_before);
+        }
+    }
+}
+
+/* Returns the twa of a bucket without numbers.  Beyond the series' first or last number, that
+ * number holds for half of the distance to its own neighbour. */
+static double twa_of_empty(struct series_scan *scan)
+{
+    struct series_bucket span = clipped(scan);
+    sides_find(scan);
+    struct series_sample before = scan->before.sample, after = scan->after.sample;
+    if (scan->before.is_there && scan->after.is_there) {
+        return (series_interpolate(before, after, span.start) +
+                series_interpolate(before, after, span.end)) /
+               2;
+    }
+    if (scan->before.is_there && scan->beyond.is_there &&
+        before.time + (before.time - scan->beyond.sample.time) / 2 > span.start) {
+        return before.value;
+    }
+    if (scan->after.is_there && scan->beyond.is_there &&
+        span.end + (scan->beyond.sample.time - after.time) / 2 > after.time) {
+        return after.value;
+    }
+    return NAN;
+}
+
+static void bucket_open(struct series_scan *scan)
+{
+    const struct series_query *query = scan->query;
+    scan->bucket = series_bucket_of(next_sample(scan).time, query->duration, query->alignment);
+    scan->is_open = true;
+    if (scan->twa == NULL) {
+        return;
+    }
+    struct series_bucket span = clipped(scan);
+    uint64_t edge = query->is_reverse ? span.end : span.start;
+    if (!scan->has_opened) {
+        /* A sample at the very end of the range is inside the bucket. */
+        uint64_t outside = query->is_reverse ? min_u64(scan->bucket.end, query->to + 1) : edge;
+        scan->previous = neighbour_of(scan, outside, !query->is_reverse);
+        scan->has_opened = true;
+    }
+    for (uint32_t i = 0; scan->previous.is_there && i < query->aggregators_count; i++) {
+        series_fold_enter(&scan->folds[i], scan->previous.sample, edge);
+    }
+}
+
+/* Adds the batch's next samples that belong to the open bucket.  Returns true if that is all of
+ * them, so that the next batch may have more. */
+static bool bucket_fill(struct series_scan *scan)
+{
+    struct series_cursor *cursor = &scan->cursor;
+    const struct series_batch *batch = &cursor->batch;
+    uint32_t begin = cursor->at, end = begin;
+    if (bucket_has(scan->bucket, batch->times[batch->count - 1])) {
+        end = batch->count;
+    }
+    while (end < batch->count && bucket_has(scan->bucket, batch->times[end])) {
+        end += 1;
+    }
+    for (uint32_t i = 0; i < scan->query->aggregators_count; i++) {
+        series_fold_add(&scan->folds[i], &batch->times[begin], &batch->values[begin], end - begin);
+    }
+    cursor->at = end;
+    return end == batch->count;
+}
+
+/* Extends the area of twa to the far edge of the open bucket. */
+static void twa_leave(struct series_scan *scan)
+{
+    const struct series_query *query = scan->query;
+    struct series_bucket span = clipped(scan);
+    struct series_neighbour next;
+    scan->previous = (struct series_neighbour){ scan->twa->count > 0,
+                                                { scan->twa->previous, scan->twa->other } };
+    if (scan->is_drained) {
+        uint64_t outside =
+            query->is_reverse ? span.start : min_u64(scan->bucket.end, query->to + 1);
+        next = neighbour_of(scan, outside, query->is_reverse);
+    } else {
+        next = (struct series_neighbour){ !isnan(next_sample(scan).value), next_sample(scan) };
+    }
+    for (uint32_t i = 0; next.is_there && i < query->aggregators_count; i++) {
+        series_fold_leave(&scan->folds[i], next.sample, query->is_reverse ? span.start : span.end);
+    }
+}
+
+/* Makes the current bucket a row, and moves on to the next.  Returns false if it is not shown. */
+static bool bucket_close(struct series_scan *scan, struct series_row *out)
+{
+    const struct series_query *query = scan->query;
+    bool is_shown = query->shows_empty;
+    for (uint32_t i = 0; i < query->aggregators_count; i++) {
+        is_shown |= scan->folds[i].count > 0;
+    }
+    for (uint32_t i = 0; i < query->aggregators_count; i++) {
+        struct series_fold *fold = &scan->folds[i];
+        bool is_guessed = is_shown && fold->aggregator == SERIES_TWA && fold->count == 0;
+        out->values[i] = is_guessed ? twa_of_empty(scan) : series_fold_result(fold);
+        series_fold_reset(fold);
+    }
+    out->time = min_u64(scan->bucket.start + query->shown_offset, SERIES_TIME_MAX);
+    scan->work += (uint64_t)query->aggregators_count * VALUE_WORK;
+    scan->is_open = false;
+    scan->has_gap = query->shows_empty && (query->is_reverse ? scan->bucket.start > query->from
+                                                             : scan->bucket.end <= query->to);
+    scan->gap_time = query->is_reverse ? scan->bucket.start - 1 : scan->bucket.end;
+    return is_shown;
+}
+
+/* Returns true if an empty bucket is to be shown next, and makes it the current one. */
+static bool gap_continues(struct series_scan *scan)
+{
+    const struct series_query *query = scan->query;
+    if (!scan->has_gap) {
+        return false;
+    }
+    scan->bucket = series_bucket_of(scan->gap_time, query->duration, query->alignment);
+    if (scan->is_drained ? scan->twa == NULL : bucket_has(scan->bucket, next_sample(scan).time)) {
+        return false;
+    }
+    if (scan->twa != NULL) {
+        sides_find(scan);
+    }
+    return scan->twa == NULL || (scan->before.is_there && scan->after.is_there);
+}
+
+static enum series_step next_bucket(struct series_scan *scan, struct series_row *out)
+{
+    if (!scan->is_open && gap_continues(scan)) {
+        (void)bucket_close(scan, out);
+        return ++scan->empty_buckets > SERIES_EMPTY_BUCKETS_MAX ? SERIES_TOO_SPARSE : SERIES_ROW;
+    }
+    if (!scan->is_open && scan->is_drained) {
+        return SERIES_END;
+    }
+    if (!scan->is_open) {
+        bucket_open(scan);
+    }
+    if (!scan->is_drained && bucket_fill(scan)) {
+        return SERIES_BUSY;
+    }
+    if (scan->twa != NULL) {
+        twa_leave(scan);
+    }
+    return bucket_close(scan, out) ? SERIES_ROW : SERIES_BUSY;
+}
+
+enum series_step series_scan_next(struct series_scan *scan, struct series_row *out)
+{
+    struct series_cursor *cursor = &scan->cursor;
+    enum series_step step = SERIES_END;
+    if (scan->rows == scan->query->rows_max) {
+        return step;
+    }
+    if (cursor->at == cursor->batch.count && !scan->is_drained) {
+        refill(scan);
+        return SERIES_BUSY;
+    }
+    if (scan->query->aggregators_count > 0) {
+        step = next_bucket(scan, out);
+    } else if (!scan->is_drained) {
+        out->time = cursor->batch.times[cursor->at];
+        out->values[0] = cursor->batch.values[cursor->at++];
+        scan->work += 1;
+        step = SERIES_ROW;
+    }
+    scan->rows += step == SERIES_ROW;
+    return step;
+}
