@@ -11,6 +11,7 @@ wrote.  Seeds written by hand lie beside these; a find of the fuzzers is kept as
     corpus/hints                   hints-*, ask, gone   who leads what; groups that were left
     corpus/rdb                     redis-*    values as redis-server dumps them
     corpus/rdb, corpus/bloom       bloom-*, capacity-*  Bloom filters, and their records
+    corpus/rdb, corpus/series      series-*   time series, a chunk, and options
     corpus/rdb_file                redis-*    files that it saves
     corpus/aof, corpus/snapshot    session-*  records and blocks of a server's data directory
 """
@@ -343,6 +344,17 @@ def make_files():
             write("rdb_file", "redis-stream", file.read())
 
 
+def make_series():
+    write("series", "buckets", b"AGGREGATION twa,std.s,last 70 EMPTY FILTER_BY_VALUE 0 9 COUNT 9 ")
+    write("series", "options", b"RETENTION 9 IGNORE 1 2 CHUNK_SIZE 48 LABELS a b 1.5e3 ")
+    write("series", "chunk", bytes([2, 20, 0, 20, 1, 2, 2, 0, 1, 9]))
+    with harness.Server("--partitions", "16") as server, wire.Client(server.port) as client:
+        for key in "COMPRESSED", "UNCOMPRESSED":
+            client.call("TS.CREATE", key, "RETENTION", 900, "ENCODING", key, "LABELS", "a", "b")
+            client.pipeline([("TS.ADD", key, at ** 3, at / 4) for at in range(9)])
+            write("rdb", "series-" + key.lower(), client.call("DUMP", key)[:-10])
+
+
 def make_filters():
     for model in bloom_model.Valkey(0.1, 2, 2), bloom_model.Redis(0.1, 2, 2):
         for item in b"a", b"b", b"c":
@@ -445,6 +457,7 @@ def main():
     make_searches()
     make_filters()
     make_documents()
+    make_series()
     make_requests()
     make_values()
     make_stream_block()

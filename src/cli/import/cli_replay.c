@@ -365,7 +365,7 @@ static bool is_too_large(const struct command *command, uint32_t argc, const str
            request_size_error(command, argc, argv, VERSION_NEWEST) != NULL;
 }
 
-/* Returns true for the name of a module's command.  Such names have a dot, as in TS.ADD, except for
+/* Returns true for the name of a module's command.  Such names have a dot, as in AI.RUN, except for
  * those of Redis's vector sets. */
 static bool is_of_module(struct slice name)
 {

@@ -198,7 +198,7 @@ class Files(Case):
                 ("cut short at byte 27", "SET a 1", b"*3\r\n$3\r\nSE"),
                 ("damaged at byte 27", "SET a 1", b"\0\0\0"),
                 ("cut short in the transaction at byte 27", "SET a 1; MULTI; SET b 1", b""),
-                ('"TS.ADD" at byte 27 .* unknown .*SAVE', "SET a 1; TS.ADD b 1 1", b""),
+                ('"AI.ADD" at byte 27 .* unknown .*SAVE', "SET a 1; AI.ADD b 1 1", b""),
                 ('"CONFIG" .* unknown', "SET a 1; CONFIG SET port 1", b""),
                 ("WRONGTYPE", "SET a 1; LPUSH a 1", b""),
                 ("databases 0 to 4095", "SET a 1; SELECT 4096; SET b 1", b"")]:

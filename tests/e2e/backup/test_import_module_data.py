@@ -51,11 +51,11 @@ class Modules(test_import_from_redis.Case):
         self.assertIn("databases 0 to 4095", self.cli("import", SKIP, path, status=1))
 
     def test_commands_in_a_file(self):
-        commands = lines("TS.ADD new 1 1; SET a 1; RENAME new a; DEL doc; RPUSH doc x")
+        commands = lines("AI.ADD new 1 1; SET a 1; RENAME new a; DEL doc; RPUSH doc x")
         path = self.path("appendonly.aof",
                          self.rdb() + b"".join(wire.encode(*words) for words in commands))
         self.fails(SKIP, "import", path)
-        self.assertIn('1 commands, the first is "TS.ADD"', self.cli("import", SKIP, path))
+        self.assertIn('1 commands, the first is "AI.ADD"', self.cli("import", SKIP, path))
         self.assertEqual(sorted(state(NODE.port)), ["0 doc", "0 k"])
 
     def test_an_index_in_a_file(self):

@@ -6,6 +6,7 @@ or on chance, and none may be an error.
 
 import hashlib
 import json
+import re
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
@@ -59,6 +60,14 @@ SAMPLES = {
                                ("JSON.ARRINSERT", key, "$.list", 1, n),
                                ("JSON.MERGE", key, "$.by", f'{{"f{n}":[{n}],"f{n - 1}":null}}')],
         read=lambda key: [("JSON.GET", key), ("JSON.STRLEN", key, "$.by.0")]),
+    "TSDB-TYPE": Sample(
+        make=lambda key, items: [("TS.CREATE", key, "LABELS", "first", items[0]), ("TS.MADD", *(
+            word for at, digits in enumerate(re.findall(".{12}", "".join(items)))
+            for word in (key, 10 * at, int(digits, 16) / 7)))],
+        change=lambda key, n: [("TS.ADD", key, 10 ** 9 + n, n / 4), ("TS.ADD", key, 10 * n + 5, n),
+                               ("TS.DEL", key, 10 * n - 5, 10 * n - 5),
+                               ("TS.ALTER", key, "RETENTION", 10 ** 10 + n)],
+        read=lambda key: [("TS.RANGE", key, "-", "+"), ("TS.GET", key)]),
     "stream": Sample(
         make=lambda key, items: [*(("XADD", key, f"1-{n}", *numbered(items[n:n + 4]))
                                    for n in range(0, len(items), 4)),

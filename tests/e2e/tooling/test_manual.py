@@ -36,6 +36,7 @@ READERS = [
      "docs/applications/SCRIPTS.md", "docs/applications/BLOOM.md",
      "docs/applications/COUNT-MIN.md",
      "README.md"],
+    ["docs/applications/TIMESERIES.md"],
     ["docs/start/TUTORIAL.md"], ["docs/concepts/PARTITIONS.md", "docs/start/SIZING.md"],
     [PRODUCTION]]
 # Where the alert rules of 0.2.0 and 0.3.0 send their readers.

@@ -35,6 +35,7 @@ for size, count in pairs({small = 2, large = 3}) do
     redis.call('HSET', 'hash:' .. size, member, i)
     redis.call('XADD', 'stream:' .. size, i, 'field', member)
   end
+  for i = 1, 2 + #pad / 4 do redis.call('TS.ADD', 'series:' .. size, i + 1, math.sqrt(i)) end
   redis.call('JSON.SET', 'json:' .. size, '$', cjson.encode({1, true, {pad, pad}, {a = 2}}))
   redis.call('BF.INSERT', 'bloom:' .. size, 'CAPACITY', 9 + 9 * #pad, 'ITEMS', 1, 2, 3, 4)
   redis.call('CMS.INITBYDIM', 'cms:' .. size, 9 + #pad, 2)
@@ -45,7 +46,7 @@ end
 redis.call('PFADD', 'hyperloglog', 1)"""
 KEYS = [f"{kind}:{size}"
         for kind in ("string", "list", "set", "sorted-set", "hash", "stream", "bloom", "json",
-                     "cms")
+                     "cms", "series")
         for size in ("small", "large")] + ["hyperloglog", "missing"]
 READ_ALL = """local all = {}
 for i, key in ipairs(ARGV) do all[i] = redis.call('DUMP', key) end

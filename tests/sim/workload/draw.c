@@ -159,6 +159,8 @@ static void say_value(struct drawing *drawing)
         say_one_of(drawing, "1 2 -1 0.5");
     } else if (step_is(drawing->step, "json.strappend")) {
         say_one_of(drawing, "\"a\" \"some\\nmore\\ntext\"");
+    } else if (is_of(drawing, "timeseries")) {
+        say_one_of(drawing, "1 2 -0.5 20.25 0.3333333333333333 1e308 nan");
     } else if (is_of(drawing, "json")) {
         say_one_of(drawing, "1 [2,\"b\",true] {\"a\":null,\"c\":{\"a\":3}} "
                             "{\"a\":[1,false,\"text\",[2,3],{\"b\":0.5}],\"b\":\"a_longer_text\"}");
@@ -311,6 +313,13 @@ static const struct argument {
     { " probability ", .choices = "0.3 0.3 0.3 0.01" },
     { " iterator ", .choices = "0 1 2 5" },
     { " path ", .choices = "$ $ $ . $.a .a $.b $..* $..* $.a[1:3] $..[?@>1]" },
+    { " timestamp ", .choices = "0 1 2 3 5 8 13 21 34 55 89" },
+    { " from-timestamp ", .choices = "- - 2 8" },
+    { " to-timestamp ", .choices = "3 21 99 99" },
+    { " retention ", .choices = "0 0 10 50" },
+    { " chunk-size ", .choices = "48 4096" },
+    { " aggregators ", .choices = "avg twa min,last,countnan std.s" },
+    { " bucket-timestamp ", .choices = "start mid end" },
     { " subcommand ", .choices = "memory" },
     { " bit ", .choices = "0 1" },
     { " cursor ", .choices = "0" },
@@ -533,6 +542,7 @@ void step_make_read(struct round *round, struct step *out, struct slice type, co
         { "hash", "hgetall", "" },
         { "set", "smembers", "" },
         { "stream", "xrange", " - +" },
+        { "TSDB-TYPE", "ts.range", " - +" },
         { "zset", "zrange", " 0 -1 WITHSCORES" },
         { "MBbloom--", "bf.scandump", " 1" },
         { "CMSk-TYPE", "cms.query", " 0 1 2 a" },

@@ -1,0 +1,313 @@
+#!/usr/bin/python3
+"""Time series on one key: beside series_model.py, beside Redis's module if REDISTIMESERIES names
+it, and at their limits.  test_types.py has what they share with other types."""
+
+import math
+import os
+import pathlib
+import random
+import shutil
+import tempfile
+import unittest
+from typing import Any
+
+import e2e_path  # noqa: F401
+import cluster
+import harness
+import wire
+from series_model import AGGREGATORS, Series, buckets, draw_write
+from test_backup_restore import run
+from test_change_feed import Feed, commands_of, info
+
+OPTIONS = ("--partitions", "16", "--appendfsync", "no")
+SERVER = harness.Server(*OPTIONS)
+MODULE = os.environ.get("REDISTIMESERIES", "")
+SEEDS = range(int(os.environ.get("SEEDS", 4)))
+SCRIPT = """local at, replies = 1, {}
+            while ARGV[at] do
+                replies[#replies + 1] = redis.pcall(unpack(ARGV, at + 1, at + ARGV[at]))
+                at = at + ARGV[at] + 1
+            end
+            return replies"""
+FILL = """for at = ARGV[1], ARGV[2] do redis.call('TS.ADD', KEYS[1], at, at % 1000) end"""
+
+
+def setUpModule() -> None:
+    unittest.enterModuleContext(SERVER)
+
+
+def script(*commands: tuple[Any, ...]) -> tuple[Any, ...]:
+    return ("EVAL", SCRIPT, 0, *(word for words in commands for word in (len(words), *words)))
+
+
+def plain(reply: Any) -> Any:
+    if isinstance(reply, list):
+        return [plain(part) for part in reply]
+    return None if isinstance(reply, wire.Error) else reply
+
+
+def figures(reply: list[Any]) -> dict[bytes, Any]:
+    """TS.INFO without what depends on the layout."""
+    return {name: value for name, value in zip(reply[::2], reply[1::2])
+            if name not in (b"memoryUsage", b"chunkCount")}
+
+
+class Case(harness.TestCase):
+    def setUp(self) -> None:
+        self.client = self.enterContext(wire.Client(SERVER.port))
+        self.call = self.client.call
+        self.call("FLUSHALL")
+
+    def is_close(self, rows: Any, wanted: list[Any], why: Any) -> None:
+        self.assertIsInstance(rows, list, why)
+        self.assertEqual([row[0] for row in rows], [row[0] for row in wanted], why)
+        for row, other in zip(rows, wanted):
+            for got, value in zip(map(float, row[1:]), map(float, other[1:]), strict=True):
+                self.assertTrue(math.isclose(got, value, rel_tol=1e-9, abs_tol=1e-5)
+                                or math.isnan(got) and math.isnan(value), (why, row, other))
+
+    def holds(self, client: wire.Client, key: str, model: Series) -> None:
+        self.assertEqual([(at, repr(float(value) + 0)) for at, value in
+                          client.call("TS.RANGE", key, "-", "+")],
+                         [(at, repr(value + 0.0)) for at, value in sorted(model.samples.items())])
+        self.assertEqual(client.call("TS.INFO", key)[1], len(model.samples))
+
+
+class BesideTheModel(Case):
+    def query(self, rng: random.Random, model: Series) -> None:
+        first, last = sorted(rng.randint(0, model.newest + 50) for _ in range(2))
+        is_reverse, words = rng.random() < 0.5, []
+        rows: list[Any] = sorted((pair for pair in model.samples.items()
+                                  if first <= pair[0] <= last), reverse=is_reverse)
+        if rng.random() < 0.2:
+            words += ["FILTER_BY_VALUE", 0.2, 40]
+            rows = [row for row in rows if 0.2 <= row[1] <= 40]
+        if rng.random() < 0.2:
+            times = [first, *rng.choices([*model.samples, last], k=50)]
+            words += ["FILTER_BY_TS", *times]
+            rows = [row for row in rows if row[0] in times]
+        if rng.random() < 0.8:
+            names, is_empty = rng.sample(AGGREGATORS, rng.choice((1, 3))), rng.random() < 0.5
+            duration, align = rng.choice((30, 700, 5000)), rng.randrange(9000)
+            words += ["ALIGN", align, "AGGREGATION", ",".join(names), duration]
+            words += ["EMPTY"] * is_empty
+            rows = buckets(rows, names, duration, align, is_empty)
+        count = rng.choice((3, 10 ** 6))
+        query = ("TS.REVRANGE" if is_reverse else "TS.RANGE", "k", first, last, *words,
+                 "COUNT", count)
+        self.is_close(self.call(*query), rows[:count], query)
+
+    def test_random_commands(self) -> None:
+        """A copy follows the feed, and has the same dump although its chunks are cut otherwise."""
+        copy = self.enterContext(wire.Client(self.enterContext(harness.Server(*OPTIONS)).port))
+        feed = Feed(self, SERVER.port)
+        feed.line()
+        for seed in SEEDS:
+            rng, model = random.Random(seed), Series()
+            self.client.pipeline([("DEL", "k"), ("TS.CREATE", "k", "LABELS", "retention", "0")])
+            for step in range(150):
+                writes, replies = [], []
+                for _ in range(rng.choice((1, 4))):
+                    writes.append(draw_write(rng, "k", model.newest, seed % 4, [0, 0, 700, 9000]))
+                    replies.append(model.run(*writes[-1]))
+                self.assertEqual(plain(self.call(*script(*writes)) if step % 2 else
+                                       self.client.pipeline(writes)), replies, (seed, writes))
+                if step % 3 == 0:
+                    self.query(rng, model)
+                if step % 25 == 24:
+                    self.holds(self.client, "k", model)
+                    self.call("SET", "mark", step)
+                    replies = copy.pipeline(commands_of(feed.until("mark")))
+                    self.assertNotIn("Error", repr(replies))
+                    dump = self.call("DUMP", "k")
+                    self.assertEqual(copy.call("DUMP", "k"), dump, (seed, step))
+                    if step % 50 == 49:
+                        self.assertEqual(self.call("RESTORE", "k", 0, dump, "REPLACE"), b"OK")
+
+    def test_the_feed_carries_what_no_plain_add_can_write(self) -> None:
+        copy = self.enterContext(wire.Client(self.enterContext(harness.Server(*OPTIONS)).port))
+        feed = Feed(self, SERVER.port)
+        feed.line()
+        self.client.pipeline([
+            ("TS.ADD", "k", 1, 0), ("TS.ADD", "k", 2, 5), ("TS.ADD", "k", 3, 0),
+            script(("TS.DEL", "k", 2, 3), ("TS.ADD", "k", 2, "nan"), ("TS.ADD", "k", 3, "-0")),
+            ("TS.DECRBY", "k", "inf", "TIMESTAMP", 4), ("TS.ALTER", "k", "LABELS", "a", "b"),
+            ("COPY", "k", "other"), ("TS.ALTER", "k", "LABELS"), ("SET", "mark", 1)])
+        copy.pipeline(commands_of(feed.until("mark")))
+        for key in "k", "other":
+            self.assertEqual(copy.call("TS.RANGE", key, "-", "+"),
+                             [[1, b"0"], [2, b"NaN"], [3, b"-0"], [4, b"-Infinity"]])
+            self.assertEqual(copy.call("DUMP", key), self.call("DUMP", key))
+
+    def test_events(self) -> None:
+        self.call("CONFIG", "SET", "notify-keyspace-events", "Kgd")
+        self.addCleanup(self.call, "CONFIG", "SET", "notify-keyspace-events", "")
+        listener = self.enterContext(wire.Client(SERVER.port))
+        listener.call("SUBSCRIBE", "__keyspace@0__:k")
+        self.client.pipeline([line.split() for line in (
+            "TS.CREATE k", "TS.ADD k 1 1", "TS.ADD k 1 1", "TS.MADD k 2 1", "TS.INCRBY k 1",
+            "TS.DECRBY k 1", "TS.ALTER k", "TS.DEL k - +", "DEL k")])
+        self.assertEqual(b" ".join(listener.reply()[2] for _ in range(8)),
+                         b"ts.create ts.add ts.add ts.incrby ts.decrby ts.alter ts.del del")
+
+
+class Limits(Case):
+    def test_a_long_reply_shows_one_instant(self) -> None:
+        self.call("EVAL", FILL, 1, "k", 1, 150000)
+        self.assertLess(self.call("MEMORY", "USAGE", "k"), 150000 // 3)
+        reader = self.enterContext(wire.Client(SERVER.port))
+        self.assertEqual(self.call("TS.RANGE", "k", "-", "+", "AGGREGATION", "count", 10 ** 9),
+                         [[0, b"150000"]])
+        reader.send(wire.encode("TS.REVRANGE", "k", "-", "+"))
+        self.assertEqual(reader.file.readline(), b"*150000\r\n")
+        self.assertEqual(self.call("TS.DEL", "k", 5, "+"), 149996)
+        for at in range(150000, 0, -1):
+            wanted = b"*2\r\n:%d\r\n+%d\r\n" % (at, at % 1000)
+            self.assertEqual(reader.file.read(len(wanted)), wanted)
+
+    def test_empty_buckets_are_bounded(self) -> None:
+        self.client.pipeline([("TS.ADD", "k", 0, 1), ("TS.ADD", "k", 2 ** 63 - 1, 1)])
+        query = ("TS.RANGE", "k", "-", "+", "AGGREGATION", "sum", 1, "EMPTY")
+        self.assertIn("too many empty buckets", str(self.call(*query)))
+        self.assertIn("ERR", str(self.call(*script(query))))
+        self.assertEqual(self.call(*query, "COUNT", 2), [[0, b"1"], [1, b"0"]])
+
+    def test_a_change_in_a_script_logs_little(self) -> None:
+        rng = random.Random(1)
+        self.client.pipeline([("TS.ADD", "k", 2 * at, rng.random()) for at in range(5000)])
+        for times, bytes_max in (range(10000, 10320), 250), (range(1, 9000, 900), 2500):
+            before = info(SERVER, "aof_current_size")
+            for at in times:
+                self.call(*script(("TS.ADD", "k", at, rng.random())))
+            self.assertLess(info(SERVER, "aof_current_size") - before, bytes_max * len(times))
+
+    def test_damaged_payloads(self) -> None:
+        """What is accepted is a series that works, and can be dumped and restored."""
+        self.call("TS.CREATE", "k", "RETENTION", 900, "LABELS", "a", "b")
+        self.client.pipeline([("TS.ADD", "k", at * at, at / 4) for at in range(9)])
+        good, taken = self.call("DUMP", "k")[:-10], 0
+        for bad in (good[:at] + rest for at in range(1, len(good)) for rest in (
+                b"", *(bytes([byte]) + good[at + 1:] for byte in (0, 255, good[at] ^ 1)))):
+            _, reply, dump, rows = self.client.pipeline([
+                ("DEL", "k"), ("RESTORE", "k", 0, wire.dump_payload(bad)), ("DUMP", "k"),
+                ("TS.RANGE", "k", "-", "+")])
+            self.assertEqual(reply == b"OK", isinstance(rows, list), bad)
+            if dump is not None:
+                self.assertEqual(self.call("RESTORE", "k", 0, dump, "REPLACE"), b"OK", bad)
+                taken += 1
+        self.assertGreater(taken, 20)
+
+    def test_an_append_only_file_of_redis(self) -> None:
+        """Redis logs TS.INCRBY without the time that it took."""
+        path = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "appendonly.aof")
+        path.write_bytes(b"".join(wire.encode(*line.split()) for line in (
+            "TS.ADD k 1000 1", "TS.MADD k 2000 2", "TS.DEL k 0 1000", "TS.INCRBY k 5")))
+        status, _, errors = run(SERVER.port, "import", str(path))
+        self.assertEqual(status, 0, errors)
+        self.assertEqual([row[1] for row in self.call("TS.RANGE", "k", "-", "+")], [b"2", b"7"])
+
+
+class Groups(harness.TestCase):
+    def test_madd_goes_to_long_series(self) -> None:
+        nodes = self.enterContext(cluster.Quick(3, *OPTIONS, groups=4))
+        client, rng = self.enterContext(wire.Client(nodes[0].port)), random.Random(1)
+        keys = [f"k{n}" for n in range(6)]
+
+        def traffic() -> int:
+            return sum(info(node, "cluster_net_output_bytes") for node in nodes.nodes)
+        for key in keys:
+            client.call("TS.CREATE", key)
+            client.call("TS.MADD", *(x for at in range(12000) for x in (key, at, rng.random())))
+        triples = [(key, at, at % 7) for at in range(11999, 12200) for key in (*keys, "missing")]
+        before = traffic()
+        self.assertEqual(plain(client.call("TS.MADD", *(x for words in triples for x in words))),
+                         [at if at >= 12000 and key in keys else None for key, at, _ in triples])
+        self.assertLess(traffic() - before, 200000)     # the series have 500 kB together
+        self.assertEqual(client.pipeline([("TS.GET", key) for key in keys]), [[12199, b"5"]] * 6)
+        for node in nodes.nodes:
+            with wire.Client(node.port) as other:
+                self.assertEqual(len(other.call("TS.RANGE", "k0", "-", "+")), 12200)
+
+
+@unittest.skipUnless(os.path.exists(MODULE), "REDISTIMESERIES does not name the module")
+class BesideTheModule(Case):
+    def setUp(self) -> None:
+        super().setUp()
+        program = os.environ.get("REDIS_8_SERVER",
+                                 os.path.join(harness.ROOT, "build/peers/redis/bin/redis-server"))
+        self.redis = self.enterContext(
+            harness.Server("--loadmodule", MODULE, kind="redis", program=program))
+        self.real = self.enterContext(wire.Client(self.redis.port))
+
+    def both(self, *words: Any) -> Any:
+        ours, theirs = self.call(*words), self.real.call(*words)
+        if words[0] == "TS.INFO":
+            ours, theirs = figures(ours), figures(theirs)
+        self.assertEqual(ours, theirs, words)
+        return ours
+
+    def test_random_commands(self) -> None:
+        """Redis shows expired samples again, so with retention they are swapped in dumps."""
+        for seed in SEEDS:
+            rng, key, newest = random.Random(seed), f"k{seed}", 0
+            self.both("TS.CREATE", key, "ENCODING", rng.choice(("COMPRESSED", "UNCOMPRESSED")))
+            for step in range(200):
+                if step % 40 == 0:
+                    ours, theirs = self.call("DUMP", key), self.real.call("DUMP", key)
+                    self.assertEqual(self.real.call("RESTORE", key, 0, ours, "REPLACE"), b"OK")
+                    self.assertEqual(self.call("RESTORE", key, 0, theirs, "REPLACE"), b"OK")
+                    self.assertEqual(self.call("DUMP", key), ours)
+                    self.both("TS.RANGE", key, "-", "+")
+                self.both(*draw_write(rng, key, newest, seed % 4, [0]))
+                newest = self.both("TS.INFO", key)[b"lastTimestamp"]
+                first = rng.randint(0, newest)
+                names = rng.sample([*AGGREGATORS, *["twa"] * 5], rng.choice((1, 2)))
+                query = (rng.choice(("TS.RANGE", "TS.REVRANGE")), key, first,
+                         first + rng.choice((50, 3000)), "AGGREGATION", ",".join(names),
+                         rng.choice((4, 30, 700)), *rng.choice(((), ("EMPTY",))))
+                # Redis loses a neighbour of twa beside NaN at a range's ends.
+                if seed % 4 != 0 or "twa" not in names:
+                    self.is_close(self.call(*query), self.real.call(*query), query)
+
+    def test_numbers_and_errors(self) -> None:
+        values = ("0 -0 1e15 1e16 1.5e16 1234567890123456e1 12345678901234567 1e17 0.1 0.015 15.5 "
+                  "123456.1234567 5e-324 1e308 1e-999 NaN -nan inf +1 01 .5 5. 1e 0x1 1e999 -")
+        for at, value in enumerate(values.split()):
+            self.both("TS.ADD", "k", at, value)
+        self.both("TS.RANGE", "k", "-", "+")
+        rng = random.Random(1)
+        for heads, words in (
+                (("TS.CREATE n", "TS.ALTER k", "TS.ADD n 1 1", "TS.ADD k 1 1"),
+                 "RETENTION CHUNK_SIZE ENCODING UNCOMPRESSED DUPLICATE_POLICY ON_DUPLICATE IGNORE "
+                 "LABELS first 64 64 -1 a,b"),
+                (("TS.RANGE k 0 2", "TS.REVRANGE k - 2 AGGREGATION sum 2", "TS.RANGE k 1 x"),
+                 "COUNT ALIGN AGGREGATION BUCKETTIMESTAMP EMPTY FILTER_BY_TS FILTER_BY_VALUE "
+                 "LATEST min, max start + 0 2")):
+            for _ in range(1000):
+                self.both(*rng.choice(heads).split(), *rng.choices(words.split(), k=rng.randrange(4)))
+                self.both("DEL", "n")
+
+    def test_rules_go_both_ways_in_files(self) -> None:
+        """A Redis that loads our export goes on like the one whose file we have imported."""
+        names = [*AGGREGATORS, "twa"]
+        self.real.pipeline([("TS.CREATE", "k"), *(
+            words for name in names for words in (
+                ("TS.CREATE", name), ("TS.CREATERULE", "k", name, "AGGREGATION", name, 100, 7))),
+            *(("TS.ADD", "k", at, at % 17) for at in range(0, 260, 9)), ("SAVE",)])
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        for words in (("import", os.path.join(self.redis.directory, "dump.rdb")),
+                      ("export", "--for", "redis-8.8", os.path.join(folder, "dump.rdb"))):
+            status, _, errors = run(SERVER.port, *words)
+            self.assertEqual(status, 0, errors)
+        for key in "k", "twa":
+            self.both("TS.INFO", key)
+        other = self.enterContext(wire.Client(self.enterContext(harness.Server(
+            "--loadmodule", MODULE, kind="redis", program=shutil.which(self.redis.program),
+            directory=folder)).port))
+        later = [*(("TS.GET", name, "LATEST") for name in names), ("TS.ADD", "k", 270, 40),
+                 ("TS.ADD", "k", 450, 1), *(("TS.RANGE", name, "-", "+") for name in names)]
+        self.assertEqual(other.pipeline(later), self.real.pipeline(later))
+
+
+if __name__ == "__main__":
+    harness.main()

@@ -1,0 +1,94 @@
+/*
+ * fuzz_series.c — any bytes as a chunk of a time series, as samples to compress, as a diff of its
+ * rows, and as the options of a range.  Samples come back bit for bit, and rows that contradict
+ * each other can still be read and changed.  fuzz_rdb.c covers the RDB encoding.
+ */
+#include "base/assert.h"
+#include "base/memory_checksum.h"
+#include "types/timeseries/series_scan.h"
+
+enum { WORDS_MAX = 32, STEPS_MAX = 2000 };
+
+static void compress(const struct series_batch *batch)
+{
+    char chunk[SERIES_CHUNK_BYTES_MAX];
+    struct series_batch back;
+    size_t size = series_chunk_encode(batch, 0, batch->count, chunk);
+    ASSERT(series_chunk_decode(slice_make(chunk, size), batch->count,
+                               batch->times[batch->count - 1], &back));
+    for (uint32_t i = 0; i < batch->count; i++) {
+        ASSERT(back.times[i] == batch->times[i] &&
+               load_u64(&back.values[i]) == series_bits_of(batch->values[i]));
+    }
+}
+
+static void samples_take(struct slice input, struct series *series)
+{
+    struct series_batch batch = { 0 };
+    struct wire in = wire_of(input);
+    for (uint64_t time = 0; batch.count < SERIES_CHUNK_SAMPLES && in.left.size > 0;) {
+        uint64_t step = wire_number(&in), number = wire_number(&in);
+        double value = step % 2 == 0 ? (double)number / 10 : series_value_of(number);
+        batch.times[batch.count] = time += 1 + step % (UINT64_C(1) << 50);
+        batch.values[batch.count++] = value;
+        (void)series_add(series, (struct series_sample){ step % 3 == 0 ? step / 2 : time, value },
+                         SERIES_KEEP_SUM);
+    }
+    if (batch.count > 0) {
+        compress(&batch);
+        (void)series_delete(series, batch.times[batch.count / 3], batch.times[batch.count / 2]);
+    }
+}
+
+static void query_run(struct slice input, const struct series *series)
+{
+    struct slice argv[WORDS_MAX] = { slice_from("-"), slice_from("+") };
+    uint32_t count = 2;
+    for (size_t begin = 0, end = 0; end < input.size && count < WORDS_MAX; end++) {
+        if (input.data[end] == ' ') {
+            argv[count++] = slice_make(input.data + begin, end - begin);
+            begin = end + 1;
+        }
+    }
+    struct series_words words = { argv, count };
+    CLEANUP(series_options_free) struct series_options options = { .settings = SERIES_DEFAULTS };
+    ASSERT(series_options_read(words, &options) != NULL ||
+           series_settings_are_valid(&options.settings));
+    struct series_query query;
+    struct series_scan scan;
+    struct series_row row;
+    (void)!series_value_read(argv[count - 1], &row.values[0]);
+    if (series_query_read(words, input.size % 2 == 1, &query) == NULL) {
+        series_scan_begin(&scan, series, &query);
+        for (uint32_t i = 0; i < STEPS_MAX && series_scan_next(&scan, &row) != SERIES_END; i++) {
+        }
+    }
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    uint64_t memory_bytes = 0;
+    struct tree_heap heap = { .memory_bytes = &memory_bytes };
+    struct slice input = slice_make(data, size);
+    struct series_batch batch;
+    struct items value;
+    if (size > 1 && series_chunk_decode(slice_make(data + 1, size - 1), 1u + data[0], 999, &batch)) {
+        compress(&batch);
+    }
+    items_init(&value, KV_TIMESERIES, &heap);
+    struct series series = series_create(&value, &SERIES_DEFAULTS);
+    (void)timeseries_value_ops.apply_diff(value.large, input);
+    if (size > 0 && timeseries_value_ops.check_piece(KV_TIMESERIES, input)) {
+        timeseries_value_ops.read_piece(value.large, input);
+    }
+    series = series_of(value.large);
+    samples_take(input, &series);
+    query_run(input, &series);
+    items_drop(&value);
+    while (tree_reclaim(&heap, UINT32_MAX)) {
+    }
+    ASSERT(memory_bytes == 0 && seals_broken == 0);
+    return 0;
+}
