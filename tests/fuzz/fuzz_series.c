@@ -74,7 +74,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct slice input = slice_make(data, size);
     struct series_batch batch;
     struct items value;
-    if (size > 1 && series_chunk_decode(slice_make(data + 1, size - 1), 1u + data[0], 999, &batch)) {
+    if (size > 1 &&
+        series_chunk_decode(slice_make(data + 1, size - 1), 1u + data[0], 999, &batch)) {
         compress(&batch);
     }
     items_init(&value, KV_TIMESERIES, &heap);

@@ -82,7 +82,7 @@ struct series series_of(struct items_large *large)
 
 struct series series_create(struct items *value, const struct series_settings *settings)
 {
-    value->large = items_large_new(KV_TIMESERIES, value->heap);
+    value->large = items_large_new(value->type, value->heap);
     value->is_new = true;
     value->is_changed = true;
     struct series series = { .large = value->large, .settings = *settings };

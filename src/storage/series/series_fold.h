@@ -68,7 +68,7 @@ struct series_fold {
 };
 
 struct series_fold series_fold_begin(enum series_aggregator aggregator);
-/* Empties the fold for the next bucket.  Only `last` keeps its value, for buckets that have none. */
+/* Empties the fold for the next bucket.  Only `last` keeps its value, for empty buckets. */
 void series_fold_reset(struct series_fold *fold);
 void series_fold_add(struct series_fold *fold, const uint64_t *times, const double *values,
                      uint32_t count);

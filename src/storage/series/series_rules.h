@@ -6,8 +6,8 @@
  * its flags (1: is_mean, 2: has_neighbour, + 4 * the aggregator), count, value, other, begun and
  * previous.
  *
- * The fold of the open bucket is stored, because the source's samples do not determine it: retention
- * may be shorter than a bucket, and samples from before the rule do not count.
+ * The fold of the open bucket is stored, because the source's samples do not determine it:
+ * retention may be shorter than a bucket, and samples from before the rule do not count.
  */
 #pragma once
 

@@ -2,8 +2,8 @@
  * series_emit.c — see series_emit.h.
  *
  * A change is written in three steps: deletions, settings, and new samples in order of time.  In
- * that order the receiver's horizon never passes the final one, so its retention neither refuses nor
- * drops a sample that is to stay.  Samples that fall to retention need no command.
+ * that order the receiver's horizon never passes the final one, so its retention neither refuses
+ * nor drops a sample that is to stay.  Samples that fall to retention need no command.
  */
 #include "types/timeseries/series_emit.h"
 

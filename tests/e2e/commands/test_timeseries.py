@@ -6,7 +6,6 @@ import math
 import os
 import pathlib
 import random
-import shutil
 import tempfile
 import unittest
 from typing import Any
@@ -247,7 +246,7 @@ class BesideTheModule(Case):
         return ours
 
     def test_random_commands(self) -> None:
-        """Redis shows expired samples again, so with retention they are swapped in dumps."""
+        """The two swap dumps now and then.  Retention is left out, since Redis's is inexact."""
         for seed in SEEDS:
             rng, key, newest = random.Random(seed), f"k{seed}", 0
             self.both("TS.CREATE", key, "ENCODING", rng.choice(("COMPRESSED", "UNCOMPRESSED")))
@@ -280,11 +279,13 @@ class BesideTheModule(Case):
                 (("TS.CREATE n", "TS.ALTER k", "TS.ADD n 1 1", "TS.ADD k 1 1"),
                  "RETENTION CHUNK_SIZE ENCODING UNCOMPRESSED DUPLICATE_POLICY ON_DUPLICATE IGNORE "
                  "LABELS first 64 64 -1 a,b"),
-                (("TS.RANGE k 0 2", "TS.REVRANGE k - 2 AGGREGATION sum 2", "TS.RANGE k 1 x"),
-                 "COUNT ALIGN AGGREGATION BUCKETTIMESTAMP EMPTY FILTER_BY_TS FILTER_BY_VALUE "
+                (("TS.RANGE k 0 2", "TS.REVRANGE k - 2 AGGREGATION sum 2", "TS.RANGE k 1 x",
+                  "TS.RANGE k 0 2 AGGREGATION"),
+                 "COUNT ALIGN BUCKETTIMESTAMP EMPTY FILTER_BY_TS FILTER_BY_VALUE "
                  "LATEST min, max start + 0 2")):
             for _ in range(1000):
-                self.both(*rng.choice(heads).split(), *rng.choices(words.split(), k=rng.randrange(4)))
+                options = rng.choices(words.split(), k=rng.randrange(4))
+                self.both(*rng.choice(heads).split(), *options)
                 self.both("DEL", "n")
 
     def test_rules_go_both_ways_in_files(self) -> None:
@@ -296,13 +297,13 @@ class BesideTheModule(Case):
             *(("TS.ADD", "k", at, at % 17) for at in range(0, 260, 9)), ("SAVE",)])
         folder = self.enterContext(tempfile.TemporaryDirectory())
         for words in (("import", os.path.join(self.redis.directory, "dump.rdb")),
-                      ("export", "--for", "redis-8.8", os.path.join(folder, "dump.rdb"))):
+                      ("backup", "--for", "redis-8.8", os.path.join(folder, "dump.rdb"))):
             status, _, errors = run(SERVER.port, *words)
             self.assertEqual(status, 0, errors)
         for key in "k", "twa":
             self.both("TS.INFO", key)
         other = self.enterContext(wire.Client(self.enterContext(harness.Server(
-            "--loadmodule", MODULE, kind="redis", program=shutil.which(self.redis.program),
+            "--loadmodule", MODULE, kind="redis", program=self.redis.program,
             directory=folder)).port))
         later = [*(("TS.GET", name, "LATEST") for name in names), ("TS.ADD", "k", 270, 40),
                  ("TS.ADD", "k", 450, 1), *(("TS.RANGE", name, "-", "+") for name in names)]
