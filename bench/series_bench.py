@@ -35,7 +35,7 @@ def cpu_of(node: Server, requests: list[bytes]) -> float:
             while not tail.endswith(b"+PONG\r\n"):
                 tail = tail[-8:] + link.recv(1 << 20)
                 assert b"-ERR" not in tail, tail
-        return node.cpu_s() - before
+        return float(node.cpu_s() - before)
 
 
 def adds(nodes: list[Server], count: int) -> None:

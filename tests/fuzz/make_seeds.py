@@ -348,11 +348,12 @@ def make_series():
     write("series", "buckets", b"AGGREGATION twa,std.s,last 70 EMPTY FILTER_BY_VALUE 0 9 COUNT 9 ")
     write("series", "options", b"RETENTION 9 IGNORE 1 2 CHUNK_SIZE 48 LABELS a b 1.5e3 ")
     write("series", "chunk", bytes([2, 20, 0, 20, 1, 2, 2, 0, 1, 9]))
-    with harness.Server("--partitions", "16") as server, wire.Client(server.port) as client:
+    with harness.Server("--partitions", "16") as server, wire_client(server) as client:
         for key in "COMPRESSED", "UNCOMPRESSED":
-            client.call("TS.CREATE", key, "RETENTION", 900, "ENCODING", key, "LABELS", "a", "b")
-            client.pipeline([("TS.ADD", key, at ** 3, at / 4) for at in range(9)])
-            write("rdb", "series-" + key.lower(), client.call("DUMP", key)[:-10])
+            raw_reply(client, f"TS.CREATE {key} RETENTION 900 ENCODING {key} LABELS a b".split())
+            for at in range(9):
+                raw_reply(client, ["TS.ADD", key, str(at ** 3), str(at / 4)])
+            write("rdb", "series-" + key.lower(), server.command("DUMP", key)[:-10])
 
 
 def make_filters():

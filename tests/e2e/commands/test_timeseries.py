@@ -297,9 +297,10 @@ class BesideTheModule(Case):
             *(("TS.ADD", "k", at, at % 17) for at in range(0, 260, 9)), ("SAVE",)])
         folder = self.enterContext(tempfile.TemporaryDirectory())
         for words in (("import", os.path.join(self.redis.directory, "dump.rdb")),
-                      ("backup", "--for", "redis-8.8", os.path.join(folder, "dump.rdb"))):
-            status, _, errors = run(SERVER.port, *words)
-            self.assertEqual(status, 0, errors)
+                      ("backup", "--for", "redis-8.8+modules",
+                       os.path.join(folder, "dump.rdb"))):
+            status, *said = run(SERVER.port, *words)
+            self.assertEqual(status, 0, said)
         for key in "k", "twa":
             self.both("TS.INFO", key)
         other = self.enterContext(wire.Client(self.enterContext(harness.Server(
