@@ -32,11 +32,11 @@ PRODUCTION = "docs/start/PRODUCTION.md"
 READERS = [
     ["docs/reference/CLI.md", "docs/operations/CLUSTER.md", "docs/applications/TRANSACTIONS.md",
      TROUBLESHOOTING, "docs/operations/RATE-LIMITS.md", "docs/applications/JSON.md",
+     "docs/applications/TIMESERIES.md",
      "docs/applications/SEARCH.md", "docs/applications/CONSISTENCY.md",
      "docs/applications/SCRIPTS.md", "docs/applications/BLOOM.md",
      "docs/applications/COUNT-MIN.md",
      "README.md"],
-    ["docs/applications/TIMESERIES.md"],
     ["docs/start/TUTORIAL.md"], ["docs/concepts/PARTITIONS.md", "docs/start/SIZING.md"],
     [PRODUCTION]]
 # Where the alert rules of 0.2.0 and 0.3.0 send their readers.
