@@ -13,6 +13,7 @@
 #include "rdb/rdb_dump_payload.h"
 #include "storage/kv/kv_checksum.h"
 #include "storage/kv/kv_shared_long_string.h"
+#include "storage/values/sparse_array.h"
 #include "types/generic/commands.h"
 #include "types/generic/value_dispatch.h"
 #include "types/string/commands.h"
@@ -258,8 +259,11 @@ static struct growth of_type(const struct kv *kv, struct growth earlier, const s
     }
     if (ops->word_growth_of_call != NULL) {
         /* A pending write may replace the stored value with one that needs more memory for each
-         * argument. */
-        growth.bytes = max_u64(bytes, (call->argc - 2) * word_bytes_at(&earlier, call->argv[1]));
+         * argument.  A merge of sketches may even fill all of that value, whatever its size. */
+        uint64_t word_bytes = word_bytes_at(&earlier, call->argv[1]);
+        bool may_fill = word_bytes > 0 && (call->command->flags & COMMAND_MOVABLE_KEYS) != 0;
+        growth.bytes = max_u64(bytes, may_fill ? sparse_array_memory_max(SKETCH_BYTES_MAX)
+                                               : (call->argc - 2) * word_bytes);
         growth.filled_bytes = growth.bytes;
         note_shape(&growth, call->argv[1], ops->word_growth_of_call(entry, call));
     }

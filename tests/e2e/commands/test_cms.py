@@ -80,6 +80,21 @@ class Alone(sketch_twins.Case):
         self.call("CONFIG", "SET", "maxmemory", "64mb")
         self.assertIn("OOM", str(self.call("CMS.INITBYDIM", "other", 8_000_000, 4)))
 
+    def test_merges_into_sketches_of_the_same_transaction_respect_maxmemory(self) -> None:
+        self.addCleanup(self.call, "CONFIG", "SET", "maxmemory", 0)
+        for bring in "COPY", "RENAME":
+            self.client.pipeline([("FLUSHALL",), ("CONFIG", "SET", "maxmemory", 0), *(
+                ("CMS.INITBYDIM", f"{{k}}{name}", 250_000, 4) for name in ["full", *range(60)])])
+            self.call("CMS.INCRBY", "{k}full", *(word for n in range(5000) for word in (n, 1)))
+            self.call("CONFIG", "SET", "maxmemory", "64mb")
+            merges = [words for n in range(60) for words in (
+                (bring, f"{{k}}{n}", f"{{k}}sum{n}"), ("CMS.MERGE", f"{{k}}sum{n}", 1, "{k}full"))]
+            reply = self.client.pipeline([("MULTI",), *merges, ("EXEC",)])[-1]
+            self.assertIn("OOM", str(reply)[:40], bring)
+            self.assertEqual(self.call("EXISTS", "{k}sum0"), 0)
+            reply = self.client.pipeline([("MULTI",), *merges[:2], ("EXEC",)])[-1]
+            self.assertEqual(reply[1], b"OK")
+
     def test_damaged_dumps_are_refused(self) -> None:
         self.call("CMS.INITBYDIM", "k", 2, 3)
         value = self.call("DUMP", "k")[:-10]
