@@ -348,6 +348,8 @@ static enum series_outcome upsert(struct series *series, struct series_sample sa
     batch_shift(&batch, at, at + !is_there);
     batch.times[at] = sample.time;
     batch.values[at] = sample.value;
+    /* Expired samples are left out, since halving could put some of them into the second chunk. */
+    batch_shift(&batch, batch_before(&batch, series_horizon(series)), 0);
     rows_replace(series, rank, 1, &batch);
     return outcome;
 }
