@@ -38,6 +38,11 @@ enum rdb_module rdb_module_of(struct slice value)
     return module;
 }
 
+unsigned rdb_module_version(enum rdb_module module)
+{
+    return modules[module].version;
+}
+
 enum kv_type rdb_module_type(enum rdb_module module)
 {
     return modules[module].type;

@@ -31,6 +31,7 @@ enum rdb_module {
 /* Returns the module whose id begins the value, or RDB_MODULE_UNKNOWN. */
 enum rdb_module rdb_module_of(struct slice value);
 enum kv_type rdb_module_type(enum rdb_module module);
+unsigned rdb_module_version(enum rdb_module module);
 bool rdb_dialect_loads(const struct rdb_dialect *dialect, enum rdb_module module);
 /* Returns true if the modules in the mask `readers` (RDB_REDIS, RDB_VALKEY) can load the values
  * that our commands of this type create. */

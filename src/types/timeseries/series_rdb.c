@@ -21,6 +21,9 @@ enum {
     STEP_SAMPLES = 64 * WRITTEN_SAMPLES,
 };
 
+/* The versions of the encoding that have changed its fields. */
+enum { VERSION_SHORT_STATES = 7, VERSION_IGNORE = 8, VERSION_HAS_SAMPLES = 9 };
+
 /* Returns the fields of an aggregator's state, a letter for each.  Capitals are doubles.
  *
  *   V value   O other   C, c count   e 1 if the count is 0   m is_mean   n 1 without a neighbour
@@ -42,6 +45,7 @@ static const char *state_fields(enum series_aggregator aggregator)
 
 struct reading {
     struct rdb_reader *reader;
+    unsigned version;
     struct series series;
     /* A scratch buffer into which a compressed string is decompressed. */
     struct buffer room;
@@ -83,8 +87,9 @@ static bool read_settings(struct reading *reading)
     if (!take_name(reading, SIZE_MAX, &name) || !take_numbers(reader, FIRST_FIELDS, first) ||
         !rdb_take_double(reader, &last_value) || !take_numbers(reader, SECOND_FIELDS, second) ||
         (second[HAS_SOURCE] != 0 && !take_name(reading, KEY_BYTES_MAX, &name)) ||
-        !rdb_take_unsigned(reader, &settings.ignored_ms) ||
-        !rdb_take_double(reader, &settings.ignored_difference) ||
+        (reading->version >= VERSION_IGNORE &&
+         (!rdb_take_unsigned(reader, &settings.ignored_ms) ||
+          !rdb_take_double(reader, &settings.ignored_difference))) ||
         second[POLICY] > SERIES_KEEP_SUM) {
         return false;
     }
@@ -153,13 +158,14 @@ static bool read_state_field(struct rdb_reader *reader, char field, struct serie
     return is_read;
 }
 
-static bool read_rule(struct reading *reading, bool is_version_8)
+static bool read_rule(struct reading *reading)
 {
     enum { DURATION, ALIGNMENT, AGGREGATOR, OPEN, HAS_SAMPLES, FIELDS };
     uint64_t fields[FIELDS] = { [HAS_SAMPLES] = 1 };
     struct series_rule rule = { 0 };
     if (!take_name(reading, KEY_BYTES_MAX, &rule.destination) ||
-        !take_numbers(reading->reader, is_version_8 ? HAS_SAMPLES : FIELDS, fields)) {
+        !take_numbers(reading->reader,
+                      reading->version < VERSION_HAS_SAMPLES ? HAS_SAMPLES : FIELDS, fields)) {
         return false;
     }
     rule.duration = fields[DURATION];
@@ -174,6 +180,11 @@ static bool read_rule(struct reading *reading, bool is_version_8)
         if (!read_state_field(reading->reader, *field, &rule.fold)) {
             return false;
         }
+    }
+    /* In older versions an unused flag follows a state that has only one field. */
+    if (reading->version < VERSION_SHORT_STATES && state_fields(rule.fold.aggregator)[1] == '\0' &&
+        !read_state_field(reading->reader, '0', &rule.fold)) {
+        return false;
     }
     if (rule.fold.has_neighbour && rule.fold.count == 0) {
         /* Redis notes where the area begins only at the bucket's first number. */
@@ -242,13 +253,15 @@ static bool read_compressed_chunk(struct reading *reading)
 
 bool series_rdb_read(struct rdb_reader *reader, struct rdb_form form, struct items *value)
 {
-    struct reading reading = { .reader = reader, .series = series_create(value, &SERIES_DEFAULTS) };
+    struct reading reading = { .reader = reader,
+                               .version = rdb_module_version(form.module),
+                               .series = series_create(value, &SERIES_DEFAULTS) };
     uint64_t rules = 0, chunks = 0;
     bool is_good =
         read_settings(&reading) && read_labels(&reading) && rdb_take_unsigned(reader, &rules);
     for (uint64_t i = 0; is_good && i < rules; i++) {
         reader->is_too_large |= i == SERIES_RULES_MAX;
-        is_good = read_rule(&reading, form.module == RDB_MODULE_TIMESERIES_8);
+        is_good = read_rule(&reading);
     }
     is_good = is_good && rdb_take_unsigned(reader, &chunks);
     for (uint64_t i = 0; is_good && i < chunks; i++) {
