@@ -12,6 +12,7 @@
 static const char reads_of_keys[] =
     " bf.card bf.debug bf.exists bf.info bf.mexists bf.scandump bitcount bitfield_ro bitpos digest"
     " cms.info cms.query"
+    " ts.get ts.info ts.range ts.revrange"
     " dump exists expiretime geodist geohash geopos georadius_ro georadiusbymember_ro geosearch get"
     " getbit getrange getv hexists hexpiretime hget hgetall hkeys hlen hmget hpexpiretime hpttl"
     " hrandfield hscan hstrlen httl hvals json.arrindex json.arrlen json.debug json.get json.mget"
