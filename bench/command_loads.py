@@ -452,7 +452,7 @@ LINES = STRINGS + KEYS + LISTS + SETS + HASHES + SORTED_SETS + STREAMS + PROGRAM
 LACKING = "Valkey lacks them"
 # Patterns of names.  They do not count for a command that has a load.
 SKIPPED = {
-    LACKING: """cf.* cms.* tdigest.* topk.*
+    LACKING: """cf.* cms.* tdigest.* topk.* ts.*
         bf.* ft.* json.* fault|* merkle|* standby|* changes client|maint_notifications
         consistency delex digest function|show getv increx leader nodes once ratelimit readcopy
         readout rebalance redeliver repair replicas ring route script|cache script|resume

@@ -14,7 +14,10 @@ from cluster import await_true                                     # noqa: E402
 
 EMULATED = os.path.join(harness.ROOT, "build/release-aarch64/emulated/minidb")
 # What a processor's or a C library's ways could change: floats, and bytes above 127.
-WRITES = [("INCRBYFLOAT", "f", "0.1"), ("INCRBYFLOAT", "f", "1e17"), ("ZADD", "z", "1e300", "é"),
+WRITES = [("TS.INCRBY", "ts-nan", "inf", "TIMESTAMP", 1),
+          ("TS.DECRBY", "ts-nan", "inf", "TIMESTAMP", 2), ("TS.CREATE", "ts"),
+          ("TS.MADD", *(x for at in range(300) for x in ("ts", at * 7 % 300, at % 11 / 10))),
+          ("INCRBYFLOAT", "f", "0.1"), ("INCRBYFLOAT", "f", "1e17"), ("ZADD", "z", "1e300", "é"),
           ("ZINCRBY", "z", "0.3", "ÿ"), ("ZADD", "z", "-inf", "a"), ("SADD", "s", "ß", "s", "-1"),
           ("PFADD", "h", *range(300)), ("GEOADD", "g", "13.361389", "38.115556", "Palermo"),
           ("GEOADD", "g", "15.087269", "37.502669", "Catania"), ("SPOP", "s"),
@@ -24,7 +27,9 @@ WRITES = [("INCRBYFLOAT", "f", "0.1"), ("INCRBYFLOAT", "f", "1e17"), ("ZADD", "z
           ("JSON.NUMPOWBY", "j", "$.é[*]", 0.3),
           ("CMS.INITBYPROB", "cms", 0.01, 2 ** -29), ("CMS.INCRBY", "cms", "é", 3, "ü" * 9, 1),
           ("BF.INSERT", "bf", "CAPACITY", 3, "ERROR", 0.25, "ITEMS", "é", *range(99))]
-READS = [("GET", "f"), ("ZRANGE", "z", 0, -1, "WITHSCORES"), ("SMEMBERS", "s"), ("PFCOUNT", "h"),
+READS = [("TS.GET", "ts-nan"),
+         ("TS.RANGE", "ts", "-", "+", "AGGREGATION", "std.s,twa,avg", 70),
+         ("GET", "f"), ("ZRANGE", "z", 0, -1, "WITHSCORES"), ("SMEMBERS", "s"), ("PFCOUNT", "h"),
          ("GEODIST", "g", "Palermo", "Catania"), ("GEOPOS", "g", "Palermo"), ("GET", "long"),
          ("BITFIELD_RO", "b", "GET", "i64", 3), ("XRANGE", "x", "-", "+"), ("BF.DEBUG", "bf"),
          ("CMS.QUERY", "cms", "é"), ("CMS.INFO", "cms"),

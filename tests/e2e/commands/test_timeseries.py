@@ -6,6 +6,8 @@ import math
 import os
 import pathlib
 import random
+import signal
+import struct
 import tempfile
 import unittest
 from typing import Any
@@ -15,7 +17,7 @@ import cluster
 import harness
 import wire
 from series_model import AGGREGATORS, Series, buckets, draw_write
-from test_backup_restore import run
+from test_backup_restore import begin, run
 from test_change_feed import Feed, commands_of, info
 
 OPTIONS = ("--partitions", "16", "--appendfsync", "no")
@@ -49,6 +51,21 @@ def figures(reply: list[Any]) -> dict[bytes, Any]:
     """TS.INFO without what depends on the layout."""
     return {name: value for name, value in zip(reply[::2], reply[1::2])
             if name not in (b"memoryUsage", b"chunkCount")}
+
+
+def old_dump(version: int) -> bytes:
+    """A series with three rules and two samples, in one of the module's encodings."""
+    def fields(*values: Any) -> bytes:
+        return b"".join(b"\4" + struct.pack("<d", one) if isinstance(one, float) else
+                        bytes([2, one]) if isinstance(one, int) else bytes([5, len(one)]) + one
+                        for one in values)
+    ignore, has_samples, flag = [0, 0.0] * (version > 7), [1] * (version > 8), [0] * (version < 7)
+    return wire.dump_payload(b"\7\x81" + (0x4D20C1F9360F1000 + version).to_bytes(8) + fields(
+        b"k", 50, 48, 1, 7, 2.5, 2, 2, 0, *ignore, 1, b"room", b"hall", 3,
+        b"sum", 10, 0, 3, 0, *has_samples, 4.0, *flag,
+        b"count", 10, 0, 5, 0, *has_samples, 2.0, *flag,
+        b"first", 10, 0, 6, 0, *has_samples, 1.5, 0,
+        1, 5, 2, 32, struct.pack("<QdQd", 5, 1.5, 7, 2.5)) + b"\0")
 
 
 class Case(harness.TestCase):
@@ -137,6 +154,19 @@ class BesideTheModel(Case):
             self.assertEqual(copy.call("TS.RANGE", key, "-", "+"),
                              [[1, b"0"], [2, b"NaN"], [3, b"-0"], [4, b"-Infinity"]])
             self.assertEqual(copy.call("DUMP", key), self.call("DUMP", key))
+
+    def test_a_late_sample_in_a_full_chunk_that_has_mostly_expired(self) -> None:
+        self.call("TS.CREATE", "k", "RETENTION", 200)
+        self.client.pipeline([("TS.ADD", "k", at, 1) for at in (*range(0, 600, 2), 401)])
+        self.assertEqual(self.call("TS.INFO", "k")[1], len(self.call("TS.RANGE", "k", "-", "+")))
+
+    def test_older_encodings(self) -> None:
+        dumps = set()
+        for version in range(6, 10):
+            self.assertEqual(self.call("RESTORE", "k", 0, old_dump(version), "REPLACE"), b"OK")
+            self.assertEqual(self.call("TS.RANGE", "k", "-", "+"), [[5, b"1.5"], [7, b"2.5"]])
+            dumps.add(self.call("DUMP", "k"))
+        self.assertEqual(len(dumps), 1)
 
     def test_events(self) -> None:
         self.call("CONFIG", "SET", "notify-keyspace-events", "Kgd")
@@ -234,8 +264,9 @@ class BesideTheModule(Case):
         super().setUp()
         program = os.environ.get("REDIS_8_SERVER",
                                  os.path.join(harness.ROOT, "build/peers/redis/bin/redis-server"))
-        self.redis = self.enterContext(
-            harness.Server("--loadmodule", MODULE, kind="redis", program=program))
+        self.redis = self.enterContext(harness.Server(
+            "--loadmodule", MODULE, "--repl-diskless-sync-delay", "0", kind="redis",
+            program=program))
         self.real = self.enterContext(wire.Client(self.redis.port))
 
     def both(self, *words: Any) -> Any:
@@ -267,6 +298,59 @@ class BesideTheModule(Case):
                 # Redis loses a neighbour of twa beside NaN at a range's ends.
                 if seed % 4 != 0 or "twa" not in names:
                     self.is_close(self.call(*query), self.real.call(*query), query)
+
+    def test_older_encodings(self) -> None:
+        for version in range(6, 10):
+            self.both("RESTORE", "k", 0, old_dump(version), "REPLACE")
+            self.both("TS.RANGE", "k", "-", "+")
+
+    def writes(self, client: wire.Client, seed: int) -> None:
+        """Changes four series, alone and in scripts."""
+        rng = random.Random(seed)
+        for step in range(400):
+            key, newest = f"k{step % 4}", client.call("TS.GET", f"k{step % 4}") or [0]
+            writes = [draw_write(rng, key, newest[0], step % 4, [0]) for _ in range(2)]
+            client.pipeline([script(*writes)] if step % 3 else writes)
+
+    def have_the_same_series(self) -> None:
+        self.assertEqual(self.call("DBSIZE"), self.real.call("DBSIZE"))
+        for key in self.call("KEYS", "k*"):
+            self.both("TS.RANGE", key, "-", "+")
+            self.both("TS.INFO", key)
+
+    def test_a_replica_with_the_module(self) -> None:
+        def arrive(mark: bytes) -> None:
+            self.call("SET", "mark", mark)
+            harness.await_true("the mark", lambda: self.real.call("GET", "mark") == mark)
+            self.have_the_same_series()
+        self.call("CONFIG", "SET", "psync-modules", "yes")
+        self.addCleanup(self.call, "CONFIG", "SET", "psync-modules", "no")
+        self.client.pipeline([("TS.CREATE", f"k{n}", "LABELS", "n", n) for n in range(4)])
+        self.writes(self.client, 0)
+        self.real.call("CONFIG", "SET", "propagation-error-behavior", "panic")
+        self.real.call("REPLICAOF", "127.0.0.1", SERVER.port)
+        arrive(b"copied")
+        self.writes(self.client, 1)
+        self.client.pipeline([
+            *(("TS.ADD", "k-odd", at, value, "LABELS", "retention", 1)
+              for at, value in enumerate("-0 nan 5e-324 1e-7 1e308 1e21".split())),
+            ("TS.INCRBY", "k-odd", "inf"), ("TS.ADD", "k-now", "*", 1), ("COPY", "k0", "k-copy"),
+            ("RENAME", "k1", "k-renamed"), ("TS.ALTER", "k2", "LABELS"), ("TS.DEL", "k3", 0, "+"),
+            ("COPY", "k-odd", "k-odd-copy")])
+        arrive(b"followed")
+
+    def test_import_follows_the_module(self) -> None:
+        self.real.pipeline([("TS.CREATE", f"k{n}", "LABELS", "n", n) for n in range(4)])
+        self.writes(self.real, 0)
+        process = begin(SERVER.port, "import", "--follow", f"127.0.0.1:{self.redis.port}")
+        self.addCleanup(process.kill)
+        self.assertIn("all is here", process.stdout.readline() + process.stdout.readline())
+        self.writes(self.real, 1)
+        self.real.pipeline([("TS.INCRBY", "k-now", 1), ("RENAME", "k1", "k-renamed")])
+        process.send_signal(signal.SIGINT)
+        out, errors = process.communicate(timeout=harness.WAIT_S)
+        self.assertEqual((process.returncode, errors), (0, ""), out)
+        self.have_the_same_series()
 
     def test_numbers_and_errors(self) -> None:
         values = ("0 -0 1e15 1e16 1.5e16 1234567890123456e1 12345678901234567 1e17 0.1 0.015 15.5 "
