@@ -12,6 +12,9 @@ from group_bench import say
 SLICE = 96_000
 # Each row is the command that creates the key `k`, and the one that is measured.
 LOADS = [
+    ("CF.RESERVE k 4000000 BUCKETSIZE 4", "CF.ADD k __rand_int__"),
+    ("CF.RESERVE k 1024 EXPANSION 2", "CF.ADDNX k __rand_int__"),
+    ("CF.RESERVE k 1000000", "CF.EXISTS k __rand_int__"),
     ("CMS.INITBYDIM k 2000 7", "CMS.INCRBY k __rand_int__ 1"),
     ("CMS.INITBYDIM k 1000000 5", "CMS.INCRBY k __rand_int__ 1"),
     ("CMS.INITBYDIM k 2000 7", "CMS.QUERY k __rand_int__"),

@@ -586,10 +586,22 @@ enum {
     BLOOM_CHUNK_BYTES_MAX = 16 << 20, /* of BF.LOADCHUNK: what Redis dumps at a time */
 };
 
+/* Cuckoo filters.  These too are part of the log's format, and the limits of sketches apply. */
+enum {
+    CUCKOO_BYTES_MAX = 512 << 20,      /* of all layers, which travel in chunks */
+    CUCKOO_LAYERS_CLOSING = 32,        /* with so many, commands add nothing, as in Redis */
+    CUCKOO_CAPACITY_MAX = 1 << 30,     /* of a new filter, as in Redis */
+    CUCKOO_BUCKET_CELLS_MAX = 255,     /* likewise */
+    CUCKOO_EVICTIONS_MAX = 65535,      /* likewise: some milliseconds for an item */
+    CUCKOO_EXPANSION_MAX = 32768,      /* likewise */
+    CUCKOO_CHUNK_BYTES = 256 << 10,    /* of CF.SCANDUMP */
+    CUCKOO_CHUNK_BYTES_MAX = 16 << 20, /* of CF.LOADCHUNK: what Redis dumps at a time */
+};
+
 /* Sketches.  Commands meet these when they run from the log, so they are part of its format. */
 enum {
     SKETCH_BYTES_MAX = 128 << 20,     /* of cells, and of texts: one RESTORE has to carry them */
-    SKETCH_ARRAYS_MAX = 32,           /* the layers of a cuckoo filter, as in Redis */
+    SKETCH_ARRAYS_MAX = 1024,         /* the layers of a cuckoo filter */
     SKETCH_TEXT_BYTES_MAX = 64 << 10, /* of an item that a sketch stores */
     SKETCH_STEPS_MAX = 4 << 20,       /* cells that a command visits: some hundred milliseconds */
 

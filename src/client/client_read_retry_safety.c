@@ -11,6 +11,7 @@
 /* These lists classify commands by name.  Each name has a space on both sides. */
 static const char reads_of_keys[] =
     " bf.card bf.debug bf.exists bf.info bf.mexists bf.scandump bitcount bitfield_ro bitpos digest"
+    " cf.count cf.debug cf.exists cf.info cf.mexists cf.scandump"
     " cms.info cms.query"
     " ts.get ts.info ts.range ts.revrange"
     " dump exists expiretime geodist geohash geopos georadius_ro georadiusbymember_ro geosearch get"

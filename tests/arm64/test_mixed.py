@@ -25,6 +25,7 @@ WRITES = [("TS.INCRBY", "ts-nan", "inf", "TIMESTAMP", 1),
           ("XADD", "x", "1-1", "ä", "ö"), ("SET", "long", "ü" * 100000),
           ("JSON.SET", "j", "$", '{"é":[0.30000000000000004,2,1e300]}'),
           ("JSON.NUMPOWBY", "j", "$.é[*]", 0.3),
+          ("CF.INSERT", "cf", "CAPACITY", 16, "ITEMS", "é", *range(99)), ("CF.DEL", "cf", 7),
           ("CMS.INITBYPROB", "cms", 0.01, 2 ** -29), ("CMS.INCRBY", "cms", "é", 3, "ü" * 9, 1),
           ("BF.INSERT", "bf", "CAPACITY", 3, "ERROR", 0.25, "ITEMS", "é", *range(99))]
 READS = [("TS.GET", "ts-nan"),
@@ -32,6 +33,7 @@ READS = [("TS.GET", "ts-nan"),
          ("GET", "f"), ("ZRANGE", "z", 0, -1, "WITHSCORES"), ("SMEMBERS", "s"), ("PFCOUNT", "h"),
          ("GEODIST", "g", "Palermo", "Catania"), ("GEOPOS", "g", "Palermo"), ("GET", "long"),
          ("BITFIELD_RO", "b", "GET", "i64", 3), ("XRANGE", "x", "-", "+"), ("BF.DEBUG", "bf"),
+         ("CF.DEBUG", "cf"), ("CF.COUNT", "cf", "é"),
          ("CMS.QUERY", "cms", "é"), ("CMS.INFO", "cms"),
          ("JSON.GET", "j")]
 

@@ -86,4 +86,11 @@ SAMPLES = {
         change=lambda key, n: [("BF.MADD", key, *range(20 * n, 20 * n + 21)), ("BF.ADD", key, -n),
                                ("BF.LOADCHUNK", key, 9, f"{n:04}")],
         read=lambda key: [("BF.DEBUG", key), ("BF.MEXISTS", key, *range(-50, 0)), ("DUMP", key)]),
+    "MBbloomCF": Sample(    # the small one grows with its changes
+        make=lambda key, items: [("CF.RESERVE", key, len("".join(items)) + 8, "EXPANSION", 2),
+                                 ("CF.INSERT", key, "ITEMS", *items)],
+        change=lambda key, n: [("CF.INSERTNX", key, "ITEMS", *range(20 * n, 20 * n + 21)),
+                               ("CF.ADD", key, -n), ("CF.DEL", key, 20 * n), ("CF.COMPACT", key),
+                               ("CF.LOADCHUNK", key, 9, f"{n:04}")],
+        read=lambda key: [("CF.DEBUG", key), ("CF.MEXISTS", key, *range(-50, 0)), ("DUMP", key)]),
 }

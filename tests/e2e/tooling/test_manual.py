@@ -35,6 +35,7 @@ READERS = [
      "docs/applications/TIMESERIES.md",
      "docs/applications/SEARCH.md", "docs/applications/CONSISTENCY.md",
      "docs/applications/SCRIPTS.md", "docs/applications/BLOOM.md",
+     "docs/applications/CUCKOO.md",
      "docs/applications/COUNT-MIN.md",
      "README.md"],
     ["docs/start/TUTORIAL.md"], ["docs/concepts/PARTITIONS.md", "docs/start/SIZING.md"],

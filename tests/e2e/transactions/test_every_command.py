@@ -38,6 +38,7 @@ for size, count in pairs({small = 2, large = 3}) do
   for i = 1, 2 + #pad / 4 do redis.call('TS.ADD', 'series:' .. size, i + 1, math.sqrt(i)) end
   redis.call('JSON.SET', 'json:' .. size, '$', cjson.encode({1, true, {pad, pad}, {a = 2}}))
   redis.call('BF.INSERT', 'bloom:' .. size, 'CAPACITY', 9 + 9 * #pad, 'ITEMS', 1, 2, 3, 4)
+  redis.call('CF.INSERT', 'cuckoo:' .. size, 'CAPACITY', 4 + 9 * #pad, 'ITEMS', 1, 1, 1, 1, 1, 2)
   redis.call('CMS.INITBYDIM', 'cms:' .. size, 9 + #pad, 2)
   redis.call('HEXPIRE', 'hash:' .. size, 1000, 'FIELDS', 1, '1')
   redis.call('XGROUP', 'CREATE', 'stream:' .. size, '1', 0)
@@ -46,7 +47,7 @@ end
 redis.call('PFADD', 'hyperloglog', 1)"""
 KEYS = [f"{kind}:{size}"
         for kind in ("string", "list", "set", "sorted-set", "hash", "stream", "bloom", "json",
-                     "cms", "series")
+                     "cuckoo", "cms", "topk", "tdigest", "series")
         for size in ("small", "large")] + ["hyperloglog", "missing"]
 READ_ALL = """local all = {}
 for i, key in ipairs(ARGV) do all[i] = redis.call('DUMP', key) end
@@ -58,6 +59,10 @@ WORDS = {"pattern": "*", "by-pattern": "*:small", "get-pattern": "hash:*->1", "e
 BY_HAND = {
     "bf.loadchunk": "KEY 2 x",
     "bf.reserve": "KEY 0.01 10",
+    "cf.insert": "KEY ITEMS 1 2",
+    "cf.insertnx": "KEY CAPACITY 10 ITEMS 1 7",
+    "cf.loadchunk": "KEY 2 x",
+    "cf.reserve": "KEY 10",
     "cms.initbydim": "KEY 10 2",
     "cms.initbyprob": "KEY 0.1 0.1",
     "geosearch": "KEY FROMMEMBER 1 BYRADIUS 1 km",

@@ -339,6 +339,10 @@ static void say_argument(struct drawing *drawing, const struct syntax_node *node
         say_one_of(drawing, "2 10 40");
     } else if (step_is(drawing->step, "select")) {
         say_database(drawing);
+    } else if (slice_equal(node->name, slice_from("capacity")) &&
+               (step_is(drawing->step, "cf.reserve") || step_is(drawing->step, "cf.insert") ||
+                step_is(drawing->step, "cf.insertnx"))) {
+        say_one_of(drawing, "4 4 10 3000");
     } else if (step_is(drawing->step, "cms.initbydim") && argument.say == NULL) {
         say_one_of(drawing, slice_equal(node->name, slice_from("width")) ? "10 10 2000" : "2");
     } else if (argument.say != NULL) {
@@ -545,6 +549,7 @@ void step_make_read(struct round *round, struct step *out, struct slice type, co
         { "TSDB-TYPE", "ts.range", " - +" },
         { "zset", "zrange", " 0 -1 WITHSCORES" },
         { "MBbloom--", "bf.scandump", " 1" },
+        { "MBbloomCF", "cf.scandump", " 1" },
         { "CMSk-TYPE", "cms.query", " 0 1 2 a" },
         { "ReJSON-RL", "json.get", "" },
     };

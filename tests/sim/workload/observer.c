@@ -172,6 +172,8 @@ static void audit_details(struct round *round, const struct value *type, const c
     } else if (value_is(type, "MBbloom--")) {
         step_make(round, audit_add(round), "bf.debug %s", key);
         step_make(round, audit_add(round), "bf.info %s", key);
+    } else if (value_is(type, "MBbloomCF")) {
+        step_make(round, audit_add(round), "cf.debug %s", key);
     } else if (value_is(type, "CMSk-TYPE")) {
         step_make(round, audit_add(round), "cms.info %s", key);
     } else if (value_is(type, "TSDB-TYPE")) {
