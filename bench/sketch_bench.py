@@ -18,6 +18,10 @@ LOADS = [
     ("CMS.INITBYDIM k 2000 7", "CMS.INCRBY k __rand_int__ 1"),
     ("CMS.INITBYDIM k 1000000 5", "CMS.INCRBY k __rand_int__ 1"),
     ("CMS.INITBYDIM k 2000 7", "CMS.QUERY k __rand_int__"),
+    ("TOPK.RESERVE k 10", "TOPK.ADD k __rand_int__"),
+    ("TOPK.RESERVE k 1000 20000 5 0.9", "TOPK.ADD k __rand_int__"),
+    ("TOPK.RESERVE k 100 2000 7 0.9", "TOPK.INCRBY k __rand_int__ 20"),
+    ("TOPK.RESERVE k 1000 20000 5 0.9", "TOPK.QUERY k __rand_int__"),
 ]
 
 

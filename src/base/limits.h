@@ -607,4 +607,9 @@ enum {
 
     CMS_DEPTH_MAX = 16384,           /* an item may allocate a page in each row */
     CMS_MERGE_BYTES_MAX = 512 << 20, /* of all sources: some hundred milliseconds */
+
+    TOPK_K_MAX = 256 << 10,      /* TOPK.LIST takes about a hundred milliseconds */
+    TOPK_DEPTH_MAX = 16384,      /* an item may allocate a page in each row */
+    TOPK_INCREMENT_MAX = 100000, /* as in Redis */
+    TOPK_ALIKE_MAX = 4, /* listed items of one fingerprint: a search compares their texts */
 };

@@ -14,6 +14,7 @@ static const char reads_of_keys[] =
     " cf.count cf.debug cf.exists cf.info cf.mexists cf.scandump"
     " cms.info cms.query"
     " ts.get ts.info ts.range ts.revrange"
+    " topk.count topk.info topk.list topk.query"
     " dump exists expiretime geodist geohash geopos georadius_ro georadiusbymember_ro geosearch get"
     " getbit getrange getv hexists hexpiretime hget hgetall hkeys hlen hmget hpexpiretime hpttl"
     " hrandfield hscan hstrlen httl hvals json.arrindex json.arrlen json.debug json.get json.mget"

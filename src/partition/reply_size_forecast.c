@@ -66,6 +66,8 @@ const uint8_t forecast_shapes[COMMANDS_COUNT + SUBCOMMANDS_COUNT] = {
     [COMMAND_ID_fcall] = SHAPE_SOME, [COMMAND_ID_eval_ro] = SHAPE_SOME,
     [COMMAND_ID_evalsha_ro] = SHAPE_SOME, [COMMAND_ID_fcall_ro] = SHAPE_SOME,
     [COMMAND_ID_bf_scandump] = SHAPE_SOME, [COMMAND_ID_cf_scandump] = SHAPE_SOME,
+    [COMMAND_ID_topk_add] = SHAPE_SOME, [COMMAND_ID_topk_incrby] = SHAPE_SOME,
+    [COMMAND_ID_topk_list] = SHAPE_SOME,
 
     [COMMAND_ID_exec] = SHAPE_CALLS, [COMMAND_ID_redeliver] = SHAPE_CALLS,
 };

@@ -39,8 +39,8 @@ struct rdb_dialect {
     bool has_server_table;
     /* A mask of RDB_REDIS and RDB_VALKEY that says whose modules the server has loaded. */
     unsigned modules;
-    /* True if last-use times are left out, because otherwise equal values can differ in them.  Only
-     * digests set this. */
+    /* True if last-use times and the states of random generators are left out, because otherwise
+     * equal values can differ in them.  Only digests set this. */
     bool omits_times;
 };
 

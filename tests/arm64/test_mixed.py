@@ -27,6 +27,7 @@ WRITES = [("TS.INCRBY", "ts-nan", "inf", "TIMESTAMP", 1),
           ("JSON.NUMPOWBY", "j", "$.é[*]", 0.3),
           ("CF.INSERT", "cf", "CAPACITY", 16, "ITEMS", "é", *range(99)), ("CF.DEL", "cf", 7),
           ("CMS.INITBYPROB", "cms", 0.01, 2 ** -29), ("CMS.INCRBY", "cms", "é", 3, "ü" * 9, 1),
+          ("TOPK.RESERVE", "top", 5, 2, 2, 0.99), ("TOPK.INCRBY", "top", "é", 99, *range(200)),
           ("BF.INSERT", "bf", "CAPACITY", 3, "ERROR", 0.25, "ITEMS", "é", *range(99))]
 READS = [("TS.GET", "ts-nan"),
          ("TS.RANGE", "ts", "-", "+", "AGGREGATION", "std.s,twa,avg", 70),
@@ -35,6 +36,7 @@ READS = [("TS.GET", "ts-nan"),
          ("BITFIELD_RO", "b", "GET", "i64", 3), ("XRANGE", "x", "-", "+"), ("BF.DEBUG", "bf"),
          ("CF.DEBUG", "cf"), ("CF.COUNT", "cf", "é"),
          ("CMS.QUERY", "cms", "é"), ("CMS.INFO", "cms"),
+         ("TOPK.LIST", "top", "WITHCOUNT"), ("DUMP", "top"),
          ("JSON.GET", "j")]
 
 

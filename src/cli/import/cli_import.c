@@ -347,6 +347,10 @@ static bool compared_print(const struct import *import)
 {
     const struct cli_load *load = &import->load;
     uint64_t wrong = load->missing + load->different + load->changed_expiry + load->surplus;
+    if (import->has_replayed_chance) {
+        printf("replayed: top-k sketches decay at random, so their counts and lists may differ "
+               "from the source's, which the file does not record\n");
+    }
     if (import->options->skips_compare) {
         return true;
     }

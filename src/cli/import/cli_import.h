@@ -46,6 +46,8 @@ struct import {
     /* The module commands that were skipped in an append-only file, with the name of the first. */
     struct rdb_tally module_commands;
     uint64_t keys_with_metadata;
+    /* An append-only file had commands whose effect in the source depended on chance. */
+    bool has_replayed_chance;
     /* The number of keys that the cluster had before the import and that the source does not
      * have. */
     uint64_t foreign;

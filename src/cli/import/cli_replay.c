@@ -312,6 +312,7 @@ static bool is_outcome(struct slice error)
     static const char *const outcomes[] = {
         "ERR non scaling filter is full",
         "CMS: INCRBY overflow",
+        "TopK: increment must be",
     };
     bool is_listed = false;
     for (size_t i = 0; i < ARRAY_COUNT(outcomes); i++) {
@@ -446,6 +447,8 @@ static const char *command_run(struct replay *replay, uint32_t argc, struct slic
         return NULL;
     }
     const char *why = arguments_place(replay, command, argc, argv);
+    replay->import->has_replayed_chance |=
+        command->id == COMMAND_ID_topk_add || command->id == COMMAND_ID_topk_incrby;
     return why != NULL ? why : write_run(replay, command, argc, argv);
 }
 

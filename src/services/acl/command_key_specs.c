@@ -98,6 +98,7 @@ static const struct key_use key_uses[] = {
       .first = { "RW", "access", "update" } },
     { .names = " cms.incrby ", .first = { "RW", "access", "update" } },
     { .names = " cms.merge ", .first = { "RW", "update" }, .second = { "RO", "access" } },
+    { .names = " topk.add topk.incrby ", .first = { "RW", "access", "update" } },
     { .names = " rename ", .first = { "RW", "access", "delete" }, .second = { "OW", "update" } },
     { .names = " renamenx ", .first = { "RW", "access", "delete" }, .second = { "OW", "insert" } },
 };

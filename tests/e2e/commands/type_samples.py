@@ -80,6 +80,11 @@ SAMPLES = {
                                  ("CMS.INCRBY", key, *numbered(items)[1:], 1)],
         change=lambda key, n: [("CMS.INCRBY", key, n, n, "a", 1), ("CMS.INCRBY", key, -n, 2)],
         read=lambda key: [("CMS.INFO", key), ("CMS.QUERY", key, "a"), ("DUMP", key)]),
+    "TopK-TYPE": Sample(    # few buckets, so that the changes decay them
+        make=lambda key, items: [("TOPK.RESERVE", key, len(items), len(items), 2, 0.9),
+                                 ("TOPK.ADD", key, *items)],
+        change=lambda key, n: [("TOPK.ADD", key, n, "", "\0"), ("TOPK.INCRBY", key, -n, 9 + n)],
+        read=lambda key: [("TOPK.LIST", key, "WITHCOUNT"), ("TOPK.QUERY", key, ""), ("DUMP", key)]),
     "MBbloom--": Sample(    # the small one grows with its changes
         make=lambda key, items: [("BF.INSERT", key, "CAPACITY", len("".join(items)) * 2 // 3,
                                   "ITEMS", *items)],

@@ -37,6 +37,7 @@ READERS = [
      "docs/applications/SCRIPTS.md", "docs/applications/BLOOM.md",
      "docs/applications/CUCKOO.md",
      "docs/applications/COUNT-MIN.md",
+     "docs/applications/TOP-K.md",
      "README.md"],
     ["docs/start/TUTORIAL.md"], ["docs/concepts/PARTITIONS.md", "docs/start/SIZING.md"],
     [PRODUCTION]]

@@ -40,6 +40,8 @@ for size, count in pairs({small = 2, large = 3}) do
   redis.call('BF.INSERT', 'bloom:' .. size, 'CAPACITY', 9 + 9 * #pad, 'ITEMS', 1, 2, 3, 4)
   redis.call('CF.INSERT', 'cuckoo:' .. size, 'CAPACITY', 4 + 9 * #pad, 'ITEMS', 1, 1, 1, 1, 1, 2)
   redis.call('CMS.INITBYDIM', 'cms:' .. size, 9 + #pad, 2)
+  redis.call('TOPK.RESERVE', 'topk:' .. size, count, 1 + #pad, 2, 0.9)
+  redis.call('TOPK.ADD', 'topk:' .. size, 2 .. pad, 3 .. pad, 4 .. pad)
   redis.call('HEXPIRE', 'hash:' .. size, 1000, 'FIELDS', 1, '1')
   redis.call('XGROUP', 'CREATE', 'stream:' .. size, '1', 0)
   redis.call('XREADGROUP', 'GROUP', '1', '1', 'COUNT', 1, 'STREAMS', 'stream:' .. size, '>')
@@ -65,6 +67,7 @@ BY_HAND = {
     "cf.reserve": "KEY 10",
     "cms.initbydim": "KEY 10 2",
     "cms.initbyprob": "KEY 0.1 0.1",
+    "topk.reserve": "KEY 3",
     "geosearch": "KEY FROMMEMBER 1 BYRADIUS 1 km",
     "geosearchstore": "missing KEY FROMMEMBER 1 BYRADIUS 1 km",
     "json.debug": "MEMORY KEY",

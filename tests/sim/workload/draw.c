@@ -311,6 +311,8 @@ static const struct argument {
     { " error error_rate ", .choices = "0.2 0.001" },
     { " capacity ", .choices = "1 1 2 3000" },
     { " probability ", .choices = "0.3 0.3 0.3 0.01" },
+    { " topk ", .choices = "1 2 3 100" },
+    { " decay ", .choices = "0.9 0.9 0.5 1" },
     { " iterator ", .choices = "0 1 2 5" },
     { " path ", .choices = "$ $ $ . $.a .a $.b $..* $..* $.a[1:3] $..[?@>1]" },
     { " timestamp ", .choices = "0 1 2 3 5 8 13 21 34 55 89" },
@@ -345,6 +347,8 @@ static void say_argument(struct drawing *drawing, const struct syntax_node *node
         say_one_of(drawing, "4 4 10 3000");
     } else if (step_is(drawing->step, "cms.initbydim") && argument.say == NULL) {
         say_one_of(drawing, slice_equal(node->name, slice_from("width")) ? "10 10 2000" : "2");
+    } else if (step_is(drawing->step, "topk.reserve") && is_listed(" width ", node->name)) {
+        say_one_of(drawing, "1 2 2000");
     } else if (argument.say != NULL) {
         argument.say(drawing);
     } else {
@@ -551,6 +555,7 @@ void step_make_read(struct round *round, struct step *out, struct slice type, co
         { "MBbloom--", "bf.scandump", " 1" },
         { "MBbloomCF", "cf.scandump", " 1" },
         { "CMSk-TYPE", "cms.query", " 0 1 2 a" },
+        { "TopK-TYPE", "topk.list", " WITHCOUNT" },
         { "ReJSON-RL", "json.get", "" },
     };
     uint32_t at = 0;
