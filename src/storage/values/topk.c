@@ -184,8 +184,8 @@ static enum finding find(const struct sketch *sketch, struct slice item, uint32_
     return ABSENT;
 }
 
-/* Stores an entry at `start`, or below it.  As in Redis, the entry passes an equal count only in its
- * first step, and never rises if its count has fallen. */
+/* Stores an entry at `start`, or below it.  As in Redis, the entry passes an equal count only in
+ * its first step, and never rises if its count has fallen. */
 static void sink(struct sketch *sketch, uint32_t start, struct topk_entry entry)
 {
     uint32_t k = (uint32_t)topk_of(sketch)->k, position = start;

@@ -124,7 +124,7 @@ class Alone(sketch_twins.Case):
 
 
 def draw(rng: random.Random) -> Command:
-    """The decays leave nothing to chance.  Only a last increment is ever invalid, because the module
+    """The decays leave nothing to chance.  Only a last increment is invalid, because the module
     does not complete its reply."""
     key, count = rng.choice(KEYS), rng.randint(1, 4)
     items = [rng.choice("aéb") * rng.randrange(1, 14) for _ in range(count)]

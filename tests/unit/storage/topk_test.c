@@ -29,8 +29,8 @@ static void sketch_free(struct sketch *sketch)
 
 enum { COUNT_MAX = 64, RUNS = 20000 };
 
-/* Compares how often each count remains in a bucket with its probability, which is computed trial by
- * trial.  The count 0 stands for a bucket that was taken over. */
+/* Compares how often each count remains in a bucket with its probability, which is computed trial
+ * by trial.  The count 0 stands for a bucket that was taken over. */
 static void check_decay(double decay, uint32_t count, uint32_t trials)
 {
     double chances[COUNT_MAX + 1] = { 0 }, seen[COUNT_MAX + 1] = { 0 };
