@@ -15,6 +15,11 @@ LOADS = [
     ("CF.RESERVE k 4000000 BUCKETSIZE 4", "CF.ADD k __rand_int__"),
     ("CF.RESERVE k 1024 EXPANSION 2", "CF.ADDNX k __rand_int__"),
     ("CF.RESERVE k 1000000", "CF.EXISTS k __rand_int__"),
+    ("TDIGEST.CREATE k", "TDIGEST.ADD k __rand_int__"),
+    ("TDIGEST.CREATE k COMPRESSION 10000", "TDIGEST.ADD k __rand_int__"),
+    ("TDIGEST.CREATE k", "TDIGEST.QUANTILE k 0.99"),
+    ("TDIGEST.CREATE k", "TDIGEST.CDF k __rand_int__"),
+    ("TDIGEST.CREATE k COMPRESSION 10000", "TDIGEST.QUANTILE k 0.5"),
     ("CMS.INITBYDIM k 2000 7", "CMS.INCRBY k __rand_int__ 1"),
     ("CMS.INITBYDIM k 1000000 5", "CMS.INCRBY k __rand_int__ 1"),
     ("CMS.INITBYDIM k 2000 7", "CMS.QUERY k __rand_int__"),
@@ -29,6 +34,8 @@ def compare(both: list[servers.Server], create: str, load: str, slices: int) -> 
     for server in both:
         server.command("DEL", "k")
         assert server.command(*create.split()) == b"+OK"
+        if create.startswith("TDIGEST"):    # An empty digest would answer at once.
+            server.command("TDIGEST.ADD", "k", *(n * 7919 % 100_003 for n in range(99_950)))
     costs = [[1000 * servers.load(server, load.split(), SLICE, 16)[1] for server in both]
              for _ in range(slices)]
     say(f"{load.split()[0]} after {create}, CPU time", [(one[0], one[1]) for one in costs], "ns")

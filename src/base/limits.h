@@ -598,6 +598,12 @@ enum {
     CUCKOO_CHUNK_BYTES_MAX = 16 << 20, /* of CF.LOADCHUNK: what Redis dumps at a time */
 };
 
+/* T-digests.  Like the bounds of all sketches, these are part of the log's format. */
+enum {
+    TDIGEST_COMPRESSION_MAX = 100000,  /* a compression then takes some milliseconds */
+    TDIGEST_MERGE_NODES_MAX = 1 << 20, /* of all sources: some hundred milliseconds */
+};
+
 /* Sketches.  Commands meet these when they run from the log, so they are part of its format. */
 enum {
     SKETCH_BYTES_MAX = 128 << 20,     /* of cells, and of texts: one RESTORE has to carry them */

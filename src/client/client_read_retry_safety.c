@@ -22,6 +22,8 @@ static const char reads_of_keys[] =
     " mget object pexpiretime pfcount pttl scard sdiff sinter sintercard sismember smembers"
     " smismember srandmember sscan strlen substr sunion touch ttl type xinfo xlen xpending xrange"
     " xread xrevrange zcard zcount zdiff zinter zintercard zlexcount zmscore zrandmember zrange"
+    " tdigest.byrank tdigest.byrevrank tdigest.cdf tdigest.info tdigest.max tdigest.min"
+    " tdigest.quantile tdigest.rank tdigest.revrank tdigest.trimmed_mean"
     " zrangebylex zrangebyscore zrank zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan"
     " zscore zunion ";
 static const char reads_of_any[] = " dbsize eval_ro evalsha_ro fcall_ro ft._dump ft._list"

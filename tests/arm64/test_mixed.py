@@ -26,6 +26,8 @@ WRITES = [("TS.INCRBY", "ts-nan", "inf", "TIMESTAMP", 1),
           ("JSON.SET", "j", "$", '{"é":[0.30000000000000004,2,1e300]}'),
           ("JSON.NUMPOWBY", "j", "$.é[*]", 0.3),
           ("CF.INSERT", "cf", "CAPACITY", 16, "ITEMS", "é", *range(99)), ("CF.DEL", "cf", 7),
+          ("TDIGEST.CREATE", "td", "COMPRESSION", 7), ("TDIGEST.ADD", "td", *range(0, 999, 7), 0.1),
+          ("TDIGEST.MERGE", "td", 1, "td"), ("TDIGEST.ADD", "td", 1e-3),
           ("CMS.INITBYPROB", "cms", 0.01, 2 ** -29), ("CMS.INCRBY", "cms", "é", 3, "ü" * 9, 1),
           ("TOPK.RESERVE", "top", 5, 2, 2, 0.99), ("TOPK.INCRBY", "top", "é", 99, *range(200)),
           ("BF.INSERT", "bf", "CAPACITY", 3, "ERROR", 0.25, "ITEMS", "é", *range(99))]
@@ -37,7 +39,7 @@ READS = [("TS.GET", "ts-nan"),
          ("CF.DEBUG", "cf"), ("CF.COUNT", "cf", "é"),
          ("CMS.QUERY", "cms", "é"), ("CMS.INFO", "cms"),
          ("TOPK.LIST", "top", "WITHCOUNT"), ("DUMP", "top"),
-         ("JSON.GET", "j")]
+         ("JSON.GET", "j"), ("TDIGEST.QUANTILE", "td", 0.1, 0.5), ("TDIGEST.CDF", "td", 300)]
 
 
 class Node(cluster.Node):

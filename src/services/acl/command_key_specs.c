@@ -100,6 +100,9 @@ static const struct key_use key_uses[] = {
     { .names = " cms.merge ", .first = { "RW", "update" }, .second = { "RO", "access" } },
     { .names = " topk.add topk.incrby ", .first = { "RW", "access", "update" } },
     { .names = " rename ", .first = { "RW", "access", "delete" }, .second = { "OW", "update" } },
+    { .names = " tdigest.merge ",
+      .first = { "RW", "access", "update" },
+      .second = { "RO", "access" } },
     { .names = " renamenx ", .first = { "RW", "access", "delete" }, .second = { "OW", "insert" } },
 };
 

@@ -68,6 +68,14 @@ SAMPLES = {
                                ("TS.DEL", key, 10 * n - 5, 10 * n - 5),
                                ("TS.ALTER", key, "RETENTION", 10 ** 10 + n)],
         read=lambda key: [("TS.RANGE", key, "-", "+"), ("TS.GET", key)]),
+    "TDIS-TYPE": Sample(
+        make=lambda key, items: [("TDIGEST.CREATE", key, "COMPRESSION",
+                                  min(len("".join(items)) // 16 + 1, 100000)),
+                                 ("TDIGEST.ADD", key, *(int(text[at:at + 12], 16) / 7
+                                                        for text in items
+                                                        for at in range(0, len(text), 16)))],
+        change=lambda key, n: [("TDIGEST.ADD", key, n / 3, -n), ("TDIGEST.ADD", key, n * 1e12)],
+        read=lambda key: [("TDIGEST.INFO", key), ("TDIGEST.QUANTILE", key, 0.5), ("DUMP", key)]),
     "stream": Sample(
         make=lambda key, items: [*(("XADD", key, f"1-{n}", *numbered(items[n:n + 4]))
                                    for n in range(0, len(items), 4)),

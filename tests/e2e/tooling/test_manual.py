@@ -33,6 +33,7 @@ READERS = [
     ["docs/reference/CLI.md", "docs/operations/CLUSTER.md", "docs/applications/TRANSACTIONS.md",
      TROUBLESHOOTING, "docs/operations/RATE-LIMITS.md", "docs/applications/JSON.md",
      "docs/applications/TIMESERIES.md",
+     "docs/applications/T-DIGEST.md",
      "docs/applications/SEARCH.md", "docs/applications/CONSISTENCY.md",
      "docs/applications/SCRIPTS.md", "docs/applications/BLOOM.md",
      "docs/applications/CUCKOO.md",

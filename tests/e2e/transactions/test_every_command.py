@@ -37,6 +37,8 @@ for size, count in pairs({small = 2, large = 3}) do
   end
   for i = 1, 2 + #pad / 4 do redis.call('TS.ADD', 'series:' .. size, i + 1, math.sqrt(i)) end
   redis.call('JSON.SET', 'json:' .. size, '$', cjson.encode({1, true, {pad, pad}, {a = 2}}))
+  redis.call('TDIGEST.CREATE', 'tdigest:' .. size, 'COMPRESSION', 1 + #pad)
+  redis.call('TDIGEST.ADD', 'tdigest:' .. size, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11)
   redis.call('BF.INSERT', 'bloom:' .. size, 'CAPACITY', 9 + 9 * #pad, 'ITEMS', 1, 2, 3, 4)
   redis.call('CF.INSERT', 'cuckoo:' .. size, 'CAPACITY', 4 + 9 * #pad, 'ITEMS', 1, 1, 1, 1, 1, 2)
   redis.call('CMS.INITBYDIM', 'cms:' .. size, 9 + #pad, 2)
@@ -73,6 +75,7 @@ BY_HAND = {
     "json.debug": "MEMORY KEY",
     "json.strappend": 'KEY $..* "x"',
     "restore": "KEY 0 PAYLOAD REPLACE",
+    "tdigest.trimmed_mean": "KEY 0.1 0.9",
     "xcfgset": "KEY IDMP-DURATION 10",
     "xgroup|create": "KEY new 0",
     "xsetid": "KEY 9-0",

@@ -164,6 +164,8 @@ static void say_value(struct drawing *drawing)
     } else if (is_of(drawing, "json")) {
         say_one_of(drawing, "1 [2,\"b\",true] {\"a\":null,\"c\":{\"a\":3}} "
                             "{\"a\":[1,false,\"text\",[2,3],{\"b\":0.5}],\"b\":\"a_longer_text\"}");
+    } else if (is_of(drawing, "tdigest")) {
+        say_one_of(drawing, "1 2 3 -7 0.1 1e300");
     } else {
         say_element(drawing);
     }
@@ -322,6 +324,9 @@ static const struct argument {
     { " chunk-size ", .choices = "48 4096" },
     { " aggregators ", .choices = "avg twa min,last,countnan std.s" },
     { " bucket-timestamp ", .choices = "start mid end" },
+    { " compression ", .choices = "1 1 2 100" },
+    { " quantile low-quantile ", .choices = "0 0.25 0.5" },
+    { " high-quantile ", .choices = "0.5 0.9 1" },
     { " subcommand ", .choices = "memory" },
     { " bit ", .choices = "0 1" },
     { " cursor ", .choices = "0" },
@@ -557,6 +562,7 @@ void step_make_read(struct round *round, struct step *out, struct slice type, co
         { "CMSk-TYPE", "cms.query", " 0 1 2 a" },
         { "TopK-TYPE", "topk.list", " WITHCOUNT" },
         { "ReJSON-RL", "json.get", "" },
+        { "TDIS-TYPE", "tdigest.byrank", " 0 1 2 3 5 8 13" },
     };
     uint32_t at = 0;
     while (!slice_equal(type, slice_from(reads[at].type))) {

@@ -180,6 +180,8 @@ static void audit_details(struct round *round, const struct value *type, const c
         step_make(round, audit_add(round), "ts.info %s", key);
     } else if (value_is(type, "TopK-TYPE")) {
         step_make(round, audit_add(round), "topk.count %s 0 1 2 a", key);
+    } else if (value_is(type, "TDIS-TYPE")) {
+        step_make(round, audit_add(round), "tdigest.info %s", key);
     } else if (value_is(type, "hash")) {
         struct step *step = audit_add(round);
         step_make(round, step, "hpexpiretime %s FIELDS 6 0 1 2 a b c", key);
