@@ -130,11 +130,20 @@ double tdigest_value_at(const struct sketch *sketch, double fraction)
     if (rank < 1 || rank >= total - 1) {
         return rank < 1 ? digest->min : digest->max;
     }
-    /* This looks for the unmerged value that has the rank, or else for those around it. */
+    /* This looks for the unmerged value that has the rank, or else for those around it.  The
+     * centroids mostly tell where that is, so the search begins there. */
+    uint32_t guess = 0;
+    if (digest->unmerged > 0) {
+        double near = merged_value(sketch, fraction * (double)digest->merged_weight);
+        guess = tdigest_unmerged_below(sketch, near, /* is_inclusive= */ false);
+    }
     double least = digest->min, most = digest->max;
     uint32_t low = 0;
     for (uint32_t high = (uint32_t)digest->unmerged; low < high;) {
-        uint32_t middle = (low + high) / 2;
+        uint32_t middle = low <= guess && guess < high ? guess
+                          : guess == high              ? guess - 1
+                          : guess + 1 == low           ? low
+                                                       : (low + high) / 2;
         double value = tdigest_unmerged_at(sketch, middle);
         double start = merged_rank(sketch, value) + middle;
         if (rank < start) {

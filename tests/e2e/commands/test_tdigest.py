@@ -159,10 +159,12 @@ class Alone(sketch_twins.Case):
         load(self.client, "k", 100000, range(20000))
         self.assertIn("merge fewer", str(self.call("TDIGEST.MERGE", "sum", 53, *"k" * 53)))
         self.assertIn("too much work", str(self.call("TDIGEST.ADD", "k", *[1] * 300000)))
-        self.addCleanup(self.call, "CONFIG", "SET", "maxmemory", 0)
-        self.call("CONFIG", "SET", "maxmemory", "8mb")
-        self.assertIn("OOM", str(self.call("TDIGEST.CREATE", "large", "COMPRESSION", 100000)))
-        self.assertEqual(self.call("TDIGEST.MERGE", "{copy}2", 1, "copy"), b"OK")
+
+    def test_only_a_digest_that_cannot_fit_is_refused(self) -> None:
+        with harness.Server("--maxmemory", "8mb") as server, wire.Client(server.port) as client:
+            self.assertIn("OOM", str(client.call("TDIGEST.CREATE", "k", "COMPRESSION", 100000)))
+            load(client, "k", 100, [1, 2])
+            self.assertEqual(client.call("TDIGEST.MERGE", "k", 1, "k"), b"OK")
 
     def test_dumps_of_redis(self) -> None:
         def quantiles(dump: bytes) -> list[float]:
@@ -216,13 +218,21 @@ def draw(rng: random.Random) -> Command:
     return words if is_lossy else odd
 
 
+def by_value(words: Command, reply: Any) -> Any:
+    """Redis does not always write a double with the fewest digits."""
+    line, contents = reply
+    if line[:1] == b"," or line[:1] == b"$":
+        return line[:1], repr(float(contents or line[1:]))
+    return line, [by_value(words, one) for one in contents]
+
+
 class BesideTheModule(sketch_twins.Twins):
     def setUp(self) -> None:
         super().setUp()
         self.theirs = self.enterContext(wire.Client(self.real.port))
 
     def test_random_commands(self) -> None:
-        self.agree_at_random(draw, KEYS)
+        self.agree_at_random(draw, KEYS, fold=by_value)
 
     def test_information(self) -> None:
         self.agree([("TDIGEST.CREATE", "k"), ("TDIGEST.INFO", "k"), ("TDIGEST.ADD", "k", 1, 2, 3),
@@ -235,8 +245,7 @@ class BesideTheModule(sketch_twins.Twins):
                 values = sample(shape, count)
                 load(self.theirs, "k", compression, values)
                 self.call("RESTORE", "k", 0, self.theirs.call("DUMP", "k"), "REPLACE")
-                for words in [("TDIGEST.INFO", "k"), *questions("k", values)]:
-                    self.assertEqual(self.call(*words), self.theirs.call(*words), (shape, words[0]))
+                self.agree([("TDIGEST.INFO", "k"), *questions("k", values)], fold=by_value)
 
     def test_it_goes_on_with_our_digests(self) -> None:
         for compression in 1, 100:
@@ -255,7 +264,7 @@ class BesideTheModule(sketch_twins.Twins):
                 for client in self.client, self.theirs:
                     load(client, "k", compression, values)
                     found.append(statistics.fmean(errors(client, "k", values)))
-                print(shape, compression, found, self.call("TDIGEST.INFO", "k")[5])  # PRINT
+                print("ACC", shape, compression, found, self.call("TDIGEST.INFO", "k")[5])  # PRINT
                 with self.subTest(shape, compression=compression):
                     self.assertLessEqual(found[0], found[1] + 1 / len(values))
 
