@@ -264,7 +264,6 @@ class BesideTheModule(sketch_twins.Twins):
                 for client in self.client, self.theirs:
                     load(client, "k", compression, values)
                     found.append(statistics.fmean(errors(client, "k", values)))
-                print("ACC", shape, compression, found, self.call("TDIGEST.INFO", "k")[5])  # PRINT
                 with self.subTest(shape, compression=compression):
                     self.assertLessEqual(found[0], found[1] + 1 / len(values))
 
