@@ -38,8 +38,14 @@ def cpu_of(node: Server, requests: list[bytes]) -> float:
         return float(node.cpu_s() - before)
 
 
-def adds(nodes: list[Server], count: int) -> None:
+def adds(nodes: list[Server], count: int, has_rules: bool) -> None:
+    """Each series gets a sample every second.  Its rule takes the mean of each minute."""
     rng, pairs = random.Random(1), []
+    rules = b"".join(encode(line.split()) for n in range(1000 * has_rules) for line in (
+        f"TS.CREATE ts:{n:03}", f"TS.CREATE slow:{n}",
+        f"TS.CREATERULE ts:{n:03} slow:{n} AGGREGATION avg 60000"))
+    for node in nodes:
+        cpu_of(node, [encode(["FLUSHALL"]), rules])
     form = b"*4\r\n$6\r\nTS.ADD\r\n$6\r\nts:%03d\r\n$13\r\n%d\r\n$5\r\n%.2f\r\n"
     for first in range(0, SLICES * count, count):
         batches = [b"".join(form % (n % 1000, START_MS + n, rng.uniform(20, 25))
@@ -47,7 +53,7 @@ def adds(nodes: list[Server], count: int) -> None:
                    for at in range(first, first + count, BATCH)]
         ours, theirs = (1e9 * cpu_of(node, batches) / count for node in nodes)
         pairs.append((ours, theirs))
-    say("pipelined TS.ADD to 1,000 series, CPU time", pairs, "ns")
+    say(f"pipelined TS.ADD to 1,000 series{' with a rule' * has_rules}, CPU time", pairs, "ns")
 
 
 def fill(nodes: list[Server], key: str, count: int) -> None:
@@ -92,7 +98,8 @@ def measure(samples: int) -> None:
                                directory=theirs)]
         os.sched_setaffinity(0, {int(servers.LOAD_CORE)})
         try:
-            adds(nodes, samples // 5)
+            for has_rules in False, True:
+                adds(nodes, samples // 5, has_rules)
             for key in VALUES:
                 fill(nodes, key, samples)
             for key in "a constant", "two decimal places":

@@ -27,6 +27,7 @@ OWN_COMMANDS = [
     ("Versions", "TRANSACTIONS.md#versions-and-conditions", "getv, setv"),
     ("Consistency", "CONSISTENCY.md", "consistency, once"),
     ("Search", "SEARCH.md", "ft._dump"),
+    ("Steps of compaction rules", "TIMESERIES.md#rules", "ts._step, ts._peek"),
     ("Inspect the cluster", "CLUSTER.md#inspect-the-cluster",
      "nodes, shards, ring, leader, route, replicas, migrate, cluster report, cluster spanning"),
     ("Change the cluster", "CLUSTER.md",

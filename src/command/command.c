@@ -168,10 +168,23 @@ bool command_key_run(const struct command *command, uint32_t argc, const struct 
 
 /* ── from a name to running ──────────────────────────────────────────────────────────────────── */
 
+bool command_follows_links(const struct command *command, uint32_t argc, const struct slice *argv)
+{
+    if (LIKELY((command->flags & COMMAND_LINKS) == 0)) {
+        return false;
+    }
+    bool follows = command->link_option == NULL;
+    for (uint32_t i = 2; !follows && i < argc; i++) {
+        follows = slice_equal_nocase(argv[i], command->link_option);
+    }
+    return follows;
+}
+
 uint32_t command_effect(const struct command *command, uint32_t argc, const struct slice *argv)
 {
     if (LIKELY((command->flags & COMMAND_MOVABLE_KEYS) == 0)) {
-        return command->flags;
+        return command->flags |
+               (command_follows_links(command, argc, argv) ? (uint32_t)COMMAND_OTHER_KEYS : 0);
     }
     if (command->keys == KEYS_CALLS) {
         return exec_effect(command->table, argc, argv);
@@ -203,7 +216,8 @@ bool command_names_its_keys(const struct command *command, uint32_t argc, const 
         return calls_name_their_keys(command->table, argc, argv);
     }
     return (command_effect(command, argc, argv) & (COMMAND_KEYSPACE | COMMAND_SCRIPT)) == 0 &&
-           sort_reach(command, argc, argv) == SORT_NAMED_KEYS;
+           sort_reach(command, argc, argv) == SORT_NAMED_KEYS &&
+           !command_follows_links(command, argc, argv);
 }
 
 __attribute__((noinline)) static enum command_fault

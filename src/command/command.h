@@ -102,6 +102,8 @@ static inline const struct slice *command_first_key(const struct command *comman
 }
 /* What this very request does: the row's flags, or those of all calls of an EXEC together. */
 uint32_t command_effect(const struct command *command, uint32_t argc, const struct slice *argv);
+/* True if this very request may follow the links in its keys' values (COMMAND_LINKS). */
+bool command_follows_links(const struct command *command, uint32_t argc, const struct slice *argv);
 /* False when the answer to a read may depend on keys that are not among its arguments. */
 bool command_names_its_keys(const struct command *command, uint32_t argc, const struct slice *argv);
 

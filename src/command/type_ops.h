@@ -27,6 +27,14 @@ enum repetition {
     REPEATS_AND_COMPOUNDS,
 };
 
+/* How a value is tied to other keys by their names (COMMAND_LINKS). */
+enum links {
+    LINKS_NONE,
+    /* The value names other keys, but its writes do not touch them. */
+    LINKS_PASSIVE,
+    LINKS_FOLLOWED_BY_WRITES,
+};
+
 struct type_ops {
     /* Returns the name for OBJECT ENCODING, which is the encoding that Redis would use with these
      * limits.  If the pointer is NULL, the name is "raw". */
@@ -73,6 +81,9 @@ struct type_ops {
     /* Returns whether the call may store an argument many times.  The pointer is NULL for types
      * whose writes never do that. */
     enum repetition (*repetition)(const struct call *call);
+
+    /* The pointer is NULL for types whose values never name other keys. */
+    enum links (*links)(const struct kv_entry *entry);
 };
 
 #define TYPE(ID, id, ...) extern const struct type_ops id##_type_ops;

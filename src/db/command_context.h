@@ -77,6 +77,9 @@ enum command_flag {
     /* The command may have to wait for the operator's files, such as the configuration file
      * (COMMAND_WAIT_FILES). */
     COMMAND_USES_FILES = 1 << 27,
+    /* The command may follow *links*, which are names of other keys in its key's value, such as the
+     * destinations of a time series (type_ops.links). */
+    COMMAND_LINKS = 1 << 28,
     /* The command runs a script, and carries one extra argument that describes the caller
      * (script/caller_identity_encode.h). */
     COMMAND_SCRIPT = 1 << 29,
@@ -179,6 +182,8 @@ struct command {
      * the end of their row in the command table. */
     command_preparse_fn *preparse;
     command_noop_fn *is_noop;
+    /* If this is set, a command with COMMAND_LINKS follows them only if it is given this option. */
+    const char *link_option;
     enum command_keys keys;
     /* The opcode of the read-only command that this command amounts to when STORE is not given, or
      * 0. */

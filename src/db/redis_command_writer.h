@@ -10,6 +10,9 @@
 #include "base/buffer.h"
 #include "storage/values/items_large_value.h"
 
+/* A tool builds a large value under a name with this prefix, and then renames it. */
+#define UNFINISHED_KEY_PREFIX "minidb-cli:unfinished:"
+
 struct emitter {
     /* The buffer that receives the commands.  The caller owns it. */
     struct buffer *out;

@@ -21,7 +21,8 @@ static struct key_place place_of(const struct keyspace *keyspace, const struct l
 {
     const struct command *command = late->command;
     if (command->first_key != 1 || late->argc < 2 ||
-        (command->flags & (COMMAND_MOVABLE_KEYS | COMMAND_KEYSPACE)) != 0) {
+        (command->flags & (COMMAND_MOVABLE_KEYS | COMMAND_KEYSPACE)) != 0 ||
+        command_follows_links(command, late->argc, late->argv)) {
         return (struct key_place){ .is_known = late->is_part, .partition = late->partition };
     }
     return (struct key_place){ .is_known = true,

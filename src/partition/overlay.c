@@ -828,17 +828,30 @@ static void note_logged(struct speculation *speculation, const struct overlay_re
     speculation_note_effects(speculation, answers_bytes);
 }
 
+static bool any_may_link(const struct overlay_request *requests, uint32_t count)
+{
+    bool may_link = false;
+    for (uint32_t i = 0; i < count && !may_link; i++) {
+        may_link = shard_command_may_link(requests[i].sent.command);
+    }
+    return may_link;
+}
+
 uint32_t overlay_run(struct shard *shard, struct replica *replica, struct overlay_request *requests,
                      uint32_t count, struct overlay_continuation **out_rest)
 {
     struct speculation *speculation = speculation_before_append(shard, replica);
     ASSERT(count > 0);
     struct logged logged = { 0 };
+    uint64_t last_linking = replica->last_linking;
     uint64_t began_ns = io_clock_ns(shard->io);
     uint64_t shown = postbox_soon_mark(shard->keyspace.postbox);
     while (!run_all(shard, replica, requests, &count, /* is_tracked= */ speculation != NULL) ||
            !commit(shard, replica, requests, &count, &logged)) {
         postbox_soon_take_back(shard->keyspace.postbox, shown);
+    }
+    if (!any_may_link(requests, count)) {
+        replica->last_linking = last_linking;
     }
     current_request_end(&shard->current);
     uint64_t now_ns = io_clock_ns(shard->io);

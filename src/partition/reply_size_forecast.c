@@ -61,7 +61,7 @@ const uint8_t forecast_shapes[COMMANDS_COUNT + SUBCOMMANDS_COUNT] = {
     [COMMAND_ID_json_resp] = SHAPE_SOME, [COMMAND_ID_json_objkeys] = SHAPE_SOME,
     [COMMAND_ID_json_arrpop] = SHAPE_SOME,
     [COMMAND_ID_ts_range] = SHAPE_SOME, [COMMAND_ID_ts_revrange] = SHAPE_SOME,
-    [COMMAND_ID_ts_info] = SHAPE_SOME,
+    [COMMAND_ID_ts_info] = SHAPE_SOME, [COMMAND_ID_ts__peek] = SHAPE_SOME,
     [COMMAND_ID_eval] = SHAPE_SOME, [COMMAND_ID_evalsha] = SHAPE_SOME,
     [COMMAND_ID_fcall] = SHAPE_SOME, [COMMAND_ID_eval_ro] = SHAPE_SOME,
     [COMMAND_ID_evalsha_ro] = SHAPE_SOME, [COMMAND_ID_fcall_ro] = SHAPE_SOME,

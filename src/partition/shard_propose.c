@@ -50,6 +50,8 @@ struct append {
     size_t size;
     /* The position of the command within its shared log entry (ENTRY_COMMANDS). */
     uint16_t place;
+    /* True if the record is known to give no value a link (shard_command_may_link). */
+    bool links_nothing;
 };
 
 static inline struct append append_to(struct shard *shard, uint32_t number)
@@ -223,6 +225,9 @@ static inline void append_end(struct append *append, const struct entry *entry, 
                                   append->size);
         }
     }
+    if (!append->links_nothing) {
+        append->replica->last_linking = append->replica->window_last;
+    }
 }
 
 static bool append_body(struct append *append, struct entry *entry, struct slice body, bool more)
@@ -273,6 +278,20 @@ static ALWAYS_INLINE void append_await(const struct append *append, const struct
 
 /* ── commands ────────────────────────────────────────────────────────────────────────────────── */
 
+static ALWAYS_INLINE bool may_link(const struct command *command)
+{
+    uint32_t unclear = COMMAND_MOVABLE_KEYS | COMMAND_OTHER_KEYS | COMMAND_KEYSPACE;
+    return (command->flags & unclear) != 0 ||
+           (command->spread >= SPREAD_EFFECTS && command->id != COMMAND_ID_ts_madd) ||
+           command->id == COMMAND_ID_restore || command->id == COMMAND_ID_move ||
+           command->id == COMMAND_ID_ts__step;
+}
+
+bool shard_command_may_link(const struct command *command)
+{
+    return may_link(command);
+}
+
 void shard_seal_origin(struct request_origin *origin, const struct command *command, uint32_t argc,
                        const struct slice *argv)
 {
@@ -290,6 +309,7 @@ static ALWAYS_INLINE enum propose_result append_call(struct append *append, stru
         return append->result;
     }
     size_t size = command_encode(proposal->command, proposal->argc, proposal->argv, to);
+    append->links_nothing = !may_link(proposal->command);
     append_end(append, entry, size, more);
     append_await(append, proposal, more);
     return PROPOSE_OK;
@@ -334,6 +354,9 @@ static ALWAYS_INLINE bool join(struct append *append, struct entry *entry,
     size_t size = command_encode(proposal->command, proposal->argc, proposal->argv, body);
     entry_join_end(entry, body, size);
     replica_window_grow(replica, (uint32_t)(body + size - last->bytes) - last->size);
+    if (UNLIKELY(may_link(proposal->command))) {
+        replica->last_linking = replica->window_last;
+    }
     append_await(append, proposal, /* more= */ false);
     return true;
 }

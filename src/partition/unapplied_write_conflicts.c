@@ -392,7 +392,8 @@ bool shard_meets_due(const struct shard *shard, const struct command *command, u
                      const struct slice *argv, struct key_place place, uint64_t now_ms)
 {
     const struct keyspace *keyspace = &shard->keyspace;
-    if (LIKELY(place.is_known && command->first_key == 1 && command->last_key == 1)) {
+    if (LIKELY(place.is_known && command->first_key == 1 && command->last_key == 1 &&
+               (command->flags & COMMAND_LINKS) == 0)) {
         return kv_is_due(keyspace->partitions[place.partition], argv[1], place.hash, now_ms);
     }
     if ((command_effect(command, argc, argv) & COMMAND_OTHER_KEYS) != 0) {

@@ -75,7 +75,7 @@ static struct slice next_filtered(struct encoder *encoder)
 {
     struct slice all = encoder->commands;
     struct wire wire = wire_of(all);
-    struct slice words[4] = { 0 };
+    struct slice words[5] = { 0 };
     for (uint64_t i = 0, count = take_count(&wire); i < count && !wire.has_failed; i++) {
         struct slice word = wire_bytes(&wire, take_count(&wire));
         (void)wire_bytes(&wire, 2);
@@ -97,6 +97,10 @@ static struct slice next_filtered(struct encoder *encoder)
      * counted as possibly lost. */
     bool may_miss = slice_begins(words[0], "JSON.") && words[2].size > 0 &&
                     memchr(words[2].data, '\\', words[2].size) != NULL;
+    if (slice_equal(words[0], slice_from("TS._STEP")) && !lacks_module) {
+        /* Its last argument holds the commands that Redis needs instead (series_emit.c). */
+        return words[4];
+    }
     if (lacks_module || may_miss) {
         rdb_tally_add(&encoder->lost_keys, words[1]);
     }

@@ -138,11 +138,11 @@ static void on_command(struct emitter *emitter)
 static void name_make(struct large *large)
 {
     struct slice part = hash_slot_part(large->key);
-    (void)snprintf(large->name, sizeof(large->name), "minidb-cli:unfinished:{%.*s}", (int)part.size,
+    (void)snprintf(large->name, sizeof(large->name), UNFINISHED_KEY_PREFIX "{%.*s}", (int)part.size,
                    part.size > 0 ? part.data : "");
     for (uint32_t number = 0; hash_slot(slice_from(large->name)) != hash_slot(large->key);
          number++) {
-        (void)snprintf(large->name, sizeof(large->name), "minidb-cli:unfinished:%u", number);
+        (void)snprintf(large->name, sizeof(large->name), UNFINISHED_KEY_PREFIX "%u", number);
     }
 }
 

@@ -56,6 +56,10 @@ struct remote {
      * its key. */
     void (*run)(struct remote *remote, struct command_ctx *ctx);
     const struct remote_steps *(*steps)(struct remote *remote, struct slice key);
+    /* Runs the single-key command `call` for the running one, and writes its reply to call->reply.
+     * Returns false if that reply is still missing, so that this execution will be repeated.  If
+     * later calls depend on the reply, `is_awaited` must be true. */
+    bool (*call)(struct remote *remote, struct command_ctx *call, bool is_awaited);
     /* Returns the offset that importing another cluster's data has added to the key versions of a
      * partition from which a key was fetched. */
     uint64_t (*version_offset)(const struct remote *remote, uint32_t partition);

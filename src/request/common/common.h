@@ -16,12 +16,19 @@
 
 struct acl_denial;
 
-/* Returns true if the command has exactly one key, in argv[1].  The front end has then already
+/* Returns true if the command uses exactly one key, in argv[1].  The front end has then already
  * found the key's partition. */
 static inline bool has_one_key(const struct command *command)
 {
     return command->first_key == 1 && command->last_key == 1 &&
-           (command->flags & (COMMAND_MOVABLE_KEYS | COMMAND_KEYSPACE)) == 0;
+           (command->flags & (COMMAND_MOVABLE_KEYS | COMMAND_LINKS | COMMAND_KEYSPACE)) == 0;
+}
+
+/* Returns true for a write that names one key, and uses no other unless that key has links. */
+static inline bool writes_one_key_or_links(const struct command *command)
+{
+    uint32_t flags = COMMAND_LINKS | COMMAND_WRITE;
+    return (command->flags & flags) == flags && command->spread == SPREAD_NONE;
 }
 
 /* Returns the request's effective command flags (command_effect).  For an EXEC they are computed
@@ -29,7 +36,7 @@ static inline bool has_one_key(const struct command *command)
 static inline uint32_t request_effect(const struct request *request)
 {
     const struct command *command = request->command;
-    if (LIKELY((command->flags & COMMAND_MOVABLE_KEYS) == 0)) {
+    if (LIKELY((command->flags & (COMMAND_MOVABLE_KEYS | COMMAND_LINKS)) == 0)) {
         return command->flags;
     }
     if (command->id != COMMAND_ID_exec || request->calls_effect == 0) {
@@ -291,7 +298,8 @@ static inline bool shard_is_one_group(const struct shard *shard)
  * be stopped only if the request runs with its writes buffered (over an overlay). */
 static inline bool request_may_leave_group(const struct shard *shard, const struct request *request)
 {
-    return !shard_is_one_group(shard) && (request->command->flags & COMMAND_MOVABLE_KEYS) != 0 &&
+    return !shard_is_one_group(shard) &&
+           (request->command->flags & (COMMAND_MOVABLE_KEYS | COMMAND_LINKS)) != 0 &&
            (request_effect(request) & COMMAND_OTHER_KEYS) != 0;
 }
 

@@ -198,7 +198,7 @@ void request_open(const struct dispatch *dispatch, struct request *request, bool
         request->origin = origin_of_client(request->origin_node, request->origin_seq);
     }
     request->is_partial = request->is_regrouped = request->may_not_fit = request->is_overtaken =
-        false;
+        request->is_unlinked = false;
     request->independent_by = 0;
     request->lacks_room = request->is_pop = request->is_resp = false;
     request->source = 0;

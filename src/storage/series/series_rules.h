@@ -37,3 +37,27 @@ bool series_rule_is_valid(const struct series_rule *rule);
 void series_rule_put(const struct series *series, const struct series_rule *rule);
 
 bool series_rule_row_is_valid(const struct tree_item *row);
+
+/* ── links: the source and the rules of a series, apart from its samples ─────────────────────── */
+
+/* Encoded links are a varint that is 1 if the source's sized name follows, and then for each rule
+ * the sized key and the sized value of its row.  A rule that is read from them has no place. */
+struct series_links {
+    bool has_source;
+    struct slice source;
+    struct slice rules;
+};
+
+/* Opens encoded links.  Malformed ones have neither a source nor rules. */
+struct series_links series_links_of(struct slice encoded);
+bool series_links_are_valid(struct slice encoded);
+/* Takes the next rule from `links`.  Returns false at the end. */
+MUST_USE bool series_links_next(struct series_links *links, struct series_rule *out);
+MUST_USE bool series_links_find(struct series_links links, struct slice destination,
+                                struct series_rule *out);
+/* Begins encoded links, to which rules can be added.  `source` may be NULL. */
+void series_links_begin(struct buffer *out, const struct slice *source);
+void series_links_add(struct buffer *out, const struct series_rule *rule);
+void series_links_get(const struct series *series, struct buffer *out);
+/* Replaces the source and all rules by valid links, which must not point into the series. */
+void series_links_set(const struct series *series, struct slice encoded);

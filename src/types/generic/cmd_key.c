@@ -51,6 +51,12 @@ static const struct kv_entry *rename_source(struct command_ctx *ctx)
     const struct kv_entry *entry = db_peek(ctx, ctx->argv[1]);
     if (entry == NULL) {
         reply_error(ctx->reply, "ERR no such key");
+    } else if (value_links(entry) != LINKS_NONE && !slice_equal(ctx->argv[1], ctx->argv[2]) &&
+               !slice_begins(database_bare(ctx->argv[1]), UNFINISHED_KEY_PREFIX)) {
+        /* The other end would keep the old name.  It knows an unfinished key by the new one. */
+        reply_error(ctx->reply, "ERR a key with a compaction rule cannot be renamed; run "
+                                "TS.DELETERULE first");
+        return NULL;
     }
     return entry;
 }

@@ -9,8 +9,9 @@
 #include "types/timeseries/commands.h"
 #include "types/timeseries/series_command_helpers.h"
 #include "types/timeseries/series_range_reply.h"
+#include "types/timeseries/series_steps.h"
 
-void ts_get_command(struct command_ctx *ctx)
+static void get(struct command_ctx *ctx, const struct series_sample *open_bucket)
 {
     struct series series;
     struct series_sample last;
@@ -20,6 +21,8 @@ void ts_get_command(struct command_ctx *ctx)
     }
     if (ctx->argc == 3 && !args_is(ctx, 2, "latest")) {
         reply_error(ctx->reply, "ERR TSDB: wrong 3rd argument");
+    } else if (open_bucket != NULL) {
+        series_reply_sample(ctx->reply, *open_bucket);
     } else if (series_last(&series, &last)) {
         series_reply_sample(ctx->reply, last);
     } else {
@@ -27,13 +30,15 @@ void ts_get_command(struct command_ctx *ctx)
     }
 }
 
-void ts_range_command(struct command_ctx *ctx)
+static void range(struct command_ctx *ctx, const struct series_sample *open_bucket)
 {
     struct series series;
     struct series_query query;
     bool is_reverse = ctx->command->opcode == OPCODE_ts_revrange;
     if (series_open(ctx, ctx->argv[1], &series) &&
         !series_refuses(ctx, series_query_read(series_words_at(ctx, 2), is_reverse, &query))) {
+        query.has_open_bucket = open_bucket != NULL && query.wants_open_bucket;
+        query.open_bucket = query.has_open_bucket ? *open_bucket : query.open_bucket;
         series_reply_range(ctx->reply, &series, &query);
     }
 }
@@ -68,15 +73,15 @@ static void reply_rule(struct reply *reply, const struct series_rule *rule, bool
     reply_integer(reply, (int64_t)rule->alignment);
 }
 
-static void reply_rules(struct reply *reply, const struct series *series, bool is_map)
+static void reply_rules(struct reply *reply, struct series_links links, bool is_map)
 {
     struct series_rule rule;
     uint32_t count = 0;
-    while (series_rule_at(series, count, &rule)) {
+    for (struct series_links rest = links; series_links_next(&rest, &rule);) {
         count += 1;
     }
     (is_map ? reply_map : reply_array)(reply, count);
-    for (uint32_t i = 0; series_rule_at(series, i, &rule); i++) {
+    while (series_links_next(&links, &rule)) {
         reply_rule(reply, &rule, is_map);
     }
 }
@@ -139,11 +144,10 @@ static void reply_samples_info(struct reply *reply, const struct series *series)
     reply_figure(reply, "chunkCount", shown_chunks(series));
 }
 
-void ts_info_command(struct command_ctx *ctx)
+static void info(struct command_ctx *ctx, struct series_links links)
 {
     struct reply *reply = ctx->reply;
     struct series series;
-    struct slice source;
     if (series_refuses(ctx, ctx->argc > 3 ? series_bad_arity : NULL) ||
         !series_open(ctx, ctx->argv[1], &series)) {
         return;
@@ -159,18 +163,18 @@ void ts_info_command(struct command_ctx *ctx)
     reply_status(reply, "labels");
     series_reply_labels(reply, series_labels(&series));
     reply_status(reply, "sourceKey");
-    if (series_source(&series, &source)) {
-        reply_bulk(reply, source);
+    if (links.has_source) {
+        reply_bulk(reply, links.source);
     } else {
         reply_null(reply);
     }
     reply_status(reply, "rules");
     struct reply_shapes shapes = reply_either(reply);
     if (shapes.has_resp2) {
-        reply_rules(reply, &series, /* is_map= */ false);
+        reply_rules(reply, links, /* is_map= */ false);
     }
     if (shapes.has_resp3) {
-        reply_rules(reply, &series, /* is_map= */ true);
+        reply_rules(reply, links, /* is_map= */ true);
     }
     reply_figure(reply, "ignoreMaxTimeDiff", series.settings.ignored_ms);
     reply_status(reply, "ignoreMaxValDiff");
@@ -180,5 +184,44 @@ void ts_info_command(struct command_ctx *ctx)
         reply_bulk(reply, database_bare(ctx->argv[1]));
         reply_status(reply, "Chunks");
         reply_chunks(reply, &series);
+    }
+}
+
+/* ── entry points ────────────────────────────────────────────────────────────────────────────── */
+
+void series_read(struct command_ctx *ctx, struct slice found)
+{
+    struct series_sample sample;
+    bool has_sample = found.size == sizeof(sample);
+    if (has_sample) {
+        memcpy(&sample, found.data, sizeof(sample));
+    }
+    if (ctx->command->opcode == OPCODE_ts_info) {
+        info(ctx, series_links_of(found));
+    } else {
+        (ctx->command->opcode == OPCODE_ts_get ? get : range)(ctx, has_sample ? &sample : NULL);
+    }
+}
+
+void ts_read_command(struct command_ctx *ctx)
+{
+    if (!command_follows_links(ctx->command, ctx->argc, ctx->argv)) {
+        series_read(ctx, slice_from(""));
+        return;
+    }
+    CLEANUP(buffer_free) struct buffer found = { 0 };
+    struct series_sample sample;
+    enum series_peek peek = ctx->command->opcode == OPCODE_ts_info
+                                ? series_live_links(ctx, ctx->argv[1], &found)
+                                : series_latest(ctx, ctx->argv[1], &sample);
+    if (peek == SERIES_PEEK_FOUND && ctx->command->opcode != OPCODE_ts_info) {
+        buffer_append(&found, &sample, sizeof(sample));
+    }
+    if (peek == SERIES_PEEK_PENDING) {
+        reply_null(ctx->reply);
+    } else if (series_is_remote(ctx)) {
+        series_read_in_step(ctx, buffer_slice(&found));
+    } else {
+        series_read(ctx, buffer_slice(&found));
     }
 }

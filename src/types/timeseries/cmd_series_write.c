@@ -4,12 +4,16 @@
  *
  * TS.ADD and TS.INCRBY read the options of TS.CREATE only if their key is missing, as in Redis, so
  * they have nothing to prepare.  The time * is that of the log entry.
+ *
+ * Read next: series_steps.h.
  */
 #include "base/text.h"
 #include "db/notify/notify.h"
 #include "storage/series/series_samples.h"
 #include "types/timeseries/commands.h"
 #include "types/timeseries/series_command_helpers.h"
+#include "types/timeseries/series_compaction.h"
+#include "types/timeseries/series_steps.h"
 
 static const char not_a_series[] = "ERR TSDB: the key is not a TSDB key";
 
@@ -18,6 +22,8 @@ struct edit {
     struct slice key;
     struct items items;
     struct series series;
+    /* Where the changes of destinations are collected, or NULL if they are to be made at once. */
+    struct buffer *outbox;
 };
 
 /* Opens a key that is known to hold a series.  Returns false after replying with an error, which
@@ -124,13 +130,31 @@ static const char *sample_read(const struct command_ctx *ctx, uint32_t at,
                : "ERR TSDB: invalid value";
 }
 
+/* Ends an edit of samples, and passes on the changes of its destinations, which it frees. */
+static void edit_end_and_pass_on(struct command_ctx *ctx, struct edit *edit, enum key_event event,
+                                 struct buffer *changes)
+{
+    edit_end(ctx, edit, event);
+    if (LIKELY(changes->size == 0)) {
+        return;
+    }
+    if (edit->outbox != NULL) {
+        buffer_append_slice(edit->outbox, buffer_slice(changes));
+    } else {
+        series_deliver(ctx, edit->key, buffer_slice(changes));
+    }
+    buffer_free(changes);
+}
+
 /* Adds a sample, replies, and ends the edit.  Every sample of every command comes through here. */
 static void add_and_end(struct command_ctx *ctx, struct edit *edit, struct series_sample sample,
                         enum series_policy policy, enum key_event event)
 {
     enum series_outcome outcome = series_add(&edit->series, sample, policy);
     edit->items.is_changed |= outcome == SERIES_APPENDED || outcome == SERIES_UPSERTED;
-    edit_end(ctx, edit, event);
+    struct buffer changes = { 0 };
+    series_compact_sample(&edit->series, sample, outcome, &changes);
+    edit_end_and_pass_on(ctx, edit, event, &changes);
     if (outcome == SERIES_TOO_OLD) {
         reply_error(ctx->reply, "ERR TSDB: Timestamp is older than retention");
     } else if (outcome == SERIES_BLOCKED) {
@@ -145,7 +169,8 @@ static void add_and_end(struct command_ctx *ctx, struct edit *edit, struct serie
 
 /* Adds the sample that follows the key argv[at], as TS.ADD does.  The options are NULL for TS.MADD,
  * which creates no series. */
-static void add(struct command_ctx *ctx, uint32_t at, const struct series_words *options)
+static void add(struct command_ctx *ctx, uint32_t at, const struct series_words *options,
+                struct buffer *outbox)
 {
     struct series_sample sample;
     struct edit edit;
@@ -164,15 +189,10 @@ static void add(struct command_ctx *ctx, uint32_t at, const struct series_words 
         is_open = edit_begin(ctx, ctx->argv[at], &edit);
     }
     if (is_open) {
+        edit.outbox = outbox;
         policy = policy != 0 ? policy : edit.series.settings.policy;
         add_and_end(ctx, &edit, sample, policy, NOTIFY_TS_ADD);
     }
-}
-
-void ts_add_command(struct command_ctx *ctx)
-{
-    struct series_words options = series_words_at(ctx, 4);
-    add(ctx, 1, &options);
 }
 
 int ts_madd_prepare(struct command_ctx *ctx)
@@ -180,11 +200,11 @@ int ts_madd_prepare(struct command_ctx *ctx)
     return series_refuses(ctx, ctx->argc % 3 != 1 ? series_bad_arity : NULL);
 }
 
-void ts_madd_command(struct command_ctx *ctx)
+static void add_many(struct command_ctx *ctx, struct buffer *outbox)
 {
     reply_array(ctx->reply, (ctx->argc - 1) / 3);
     for (uint32_t at = 1; at + 2 < ctx->argc; at += 3) {
-        add(ctx, at, /* options= */ NULL);
+        add(ctx, at, /* options= */ NULL, outbox);
     }
 }
 
@@ -200,7 +220,7 @@ static const char *increment_read(const struct command_ctx *ctx, struct series_s
     return is_bad ? "ERR TSDB: invalid timestamp" : NULL;
 }
 
-void ts_incrby_command(struct command_ctx *ctx)
+static void increment(struct command_ctx *ctx, struct buffer *outbox)
 {
     bool is_increment = ctx->command->opcode == OPCODE_ts_incrby;
     enum key_event event = is_increment ? NOTIFY_TS_INCRBY : NOTIFY_TS_DECRBY;
@@ -222,6 +242,7 @@ void ts_incrby_command(struct command_ctx *ctx)
         return;
     }
     sample.value = is_increment ? last.value + sample.value : last.value - sample.value;
+    edit.outbox = outbox;
     add_and_end(ctx, &edit, sample, SERIES_KEEP_LAST, event);
 }
 
@@ -231,7 +252,7 @@ int ts_del_prepare(struct command_ctx *ctx)
     return series_refuses(ctx, series_bounds_read(&ctx->argv[2], &from, &to));
 }
 
-void ts_del_command(struct command_ctx *ctx)
+static void delete_range(struct command_ctx *ctx, struct buffer *outbox)
 {
     uint64_t from = 0, to = 0;
     struct edit edit;
@@ -239,8 +260,42 @@ void ts_del_command(struct command_ctx *ctx)
         !edit_existing(ctx, &edit)) {
         return;
     }
-    uint64_t count = series_delete(&edit.series, from, to);
-    edit.items.is_changed = count > 0;
-    edit_end(ctx, &edit, NOTIFY_TS_DEL);
+    if (!series_compaction_allows_deletion(&edit.series, from)) {
+        edit_end(ctx, &edit, NOTIFY_TS_DEL);
+        reply_error(ctx->reply, "ERR TSDB: When a series has compactions, deleting samples or "
+                                "compaction buckets beyond the series retention period is not "
+                                "possible");
+        return;
+    }
+    struct buffer changes = { 0 };
+    uint64_t newest = edit.series.newest, count = series_delete(&edit.series, from, to);
+    edit.items.is_changed = series_compact_deletion(&edit.series, from, to, newest, &changes);
+    edit.items.is_changed |= count > 0;
+    edit.outbox = outbox;
+    edit_end_and_pass_on(ctx, &edit, NOTIFY_TS_DEL, &changes);
     reply_integer(ctx->reply, (int64_t)count);
+}
+
+void series_write_samples(struct command_ctx *ctx, struct buffer *outbox)
+{
+    uint32_t opcode = ctx->command->opcode;
+    if (opcode == OPCODE_ts_add) {
+        struct series_words options = series_words_at(ctx, 4);
+        add(ctx, 1, &options, outbox);
+    } else if (opcode == OPCODE_ts_madd) {
+        add_many(ctx, outbox);
+    } else if (opcode == OPCODE_ts_del) {
+        delete_range(ctx, outbox);
+    } else {
+        increment(ctx, outbox);
+    }
+}
+
+void ts_samples_command(struct command_ctx *ctx)
+{
+    if (LIKELY(!series_is_remote(ctx))) {
+        series_write_samples(ctx, /* outbox= */ NULL);
+    } else {
+        series_write_in_steps(ctx);
+    }
 }

@@ -17,14 +17,15 @@ bool series_refuses(struct command_ctx *ctx, const char *error)
 }
 
 /* The module puts ERR in front of WRONGTYPE. */
+const char series_wrong_type[] =
+    "ERR WRONGTYPE Operation against a key holding the wrong kind of value";
+
 const char *series_entry_error(const struct kv_entry *entry)
 {
     if (entry == NULL) {
         return "ERR TSDB: the key does not exist";
     }
-    return kv_entry_type(entry) != KV_TIMESERIES
-               ? "ERR WRONGTYPE Operation against a key holding the wrong kind of value"
-               : NULL;
+    return kv_entry_type(entry) != KV_TIMESERIES ? series_wrong_type : NULL;
 }
 
 bool series_open(struct command_ctx *ctx, struct slice key, struct series *out)

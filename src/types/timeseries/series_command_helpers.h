@@ -15,6 +15,7 @@ static inline struct series_words series_words_at(const struct command_ctx *ctx,
 
 /* Replies with the error unless it is NULL.  Returns true if it has replied. */
 bool series_refuses(struct command_ctx *ctx, const char *error);
+extern const char series_wrong_type[];
 /* Returns the error for a key whose entry is NULL or no time series, and otherwise NULL. */
 const char *series_entry_error(const struct kv_entry *entry);
 /* Opens an existing series for reading.  Returns false after replying with an error. */

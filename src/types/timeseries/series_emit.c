@@ -4,12 +4,17 @@
  * A change is written in three steps: deletions, settings, and new samples in order of time.  In
  * that order the receiver's horizon never passes the final one, so its retention neither refuses
  * nor drops a sample that is to stay.  Samples that fall to retention need no command.
+ *
+ * A destination's buckets are written as changes of its own.  So a receiver that is minidb loses the
+ * source's rules before those steps, and gets them back with their open buckets afterwards.  Redis
+ * cannot be told an open bucket.  Its rules stay, and compute the same buckets.
  */
 #include "types/timeseries/series_emit.h"
 
 #include "base/compare.h"
 #include "base/text.h"
 #include "storage/btree/tree_diff.h"
+#include "storage/series/series_rules.h"
 #include "storage/series/series_samples.h"
 #include "types/timeseries/series_arguments.h"
 
@@ -249,14 +254,94 @@ static void emit_change(struct emitter *out, const struct series *old, const str
     }
 }
 
+/* ── links ───────────────────────────────────────────────────────────────────────────────────── */
+
+static bool has_same_rule(struct series_links links, const struct series_rule *rule)
+{
+    struct series_rule other;
+    return series_links_find(links, rule->destination, &other) &&
+           other.duration == rule->duration && other.alignment == rule->alignment &&
+           other.fold.aggregator == rule->fold.aggregator;
+}
+
+/* Writes Redis's commands for the rules in `links` that `others` lacks.  A rule that has seen no
+ * sample is created after the samples of the change, and any other before them. */
+static void emit_rules(struct emitter *out, const char *command, struct series_links links,
+                       struct series_links others, bool is_before)
+{
+    bool is_creation = strcmp(command, "TS.CREATERULE") == 0;
+    for (struct series_rule rule; series_links_next(&links, &rule);) {
+        struct series_links rest = others;
+        struct series_rule next;
+        if (series_links_next(&rest, &next) && slice_equal(next.destination, rule.destination) &&
+            has_same_rule(others, &rule)) {
+            /* The rules are mostly the same and in the same order, so no search is needed. */
+            others = rest;
+        } else if (!has_same_rule(others, &rule) &&
+                   (!is_creation || is_before == (rule.open != SERIES_NO_BUCKET))) {
+            emit_command(out, command);
+            emit_word(out, rule.destination);
+            if (is_creation) {
+                emit_text(out, "AGGREGATION");
+                emit_text(out, series_aggregator_name(rule.fold.aggregator));
+                emit_number(out, (int64_t)rule.duration);
+                emit_number(out, (int64_t)rule.alignment);
+            }
+        }
+    }
+}
+
+/* Sets the receiver's links to `links`.  The last argument is what a Redis replica gets instead: its
+ * share of the commands that turn the rules of `old` into those of `new`. */
+static void emit_links(struct emitter *out, struct slice links, struct series_links old,
+                       struct series_links new, bool is_before)
+{
+    CLEANUP(buffer_free) struct buffer commands = { 0 };
+    struct emitter redis = { &commands, .size_max = SIZE_MAX, .key = out->key };
+    if (is_before) {
+        emit_rules(&redis, "TS.DELETERULE", old, new, is_before);
+    }
+    emit_rules(&redis, "TS.CREATERULE", new, old, is_before);
+    emit_close(&redis);
+    emit_command(out, "TS._STEP");
+    emit_text(out, "LINKS");
+    emit_word(out, links);
+    emit_word(out, buffer_slice(&commands));
+}
+
+static void emit_linked_change(struct emitter *out, const struct series *old,
+                               const struct series *new, struct slice links)
+{
+    CLEANUP(buffer_free) struct buffer old_links = { 0 };
+    series_links_get(old, &old_links);
+    struct series_links was = series_links_of(buffer_slice(&old_links)),
+                        now = series_links_of(links);
+    bool has_rules = was.rules.size > 0 || now.rules.size > 0;
+    if (has_rules) {
+        emit_links(out, slice_make("", 1), was, now, /* is_before= */ true);
+    }
+    emit_change(out, old, new);
+    if (has_rules || !slice_equal(buffer_slice(&old_links), links)) {
+        emit_links(out, links, was, now, /* is_before= */ false);
+    }
+}
+
 bool series_emit(const struct items *before, const struct items *after, struct emitter *out)
 {
     struct series new = series_of(after->large);
+    CLEANUP(buffer_free) struct buffer links = { 0 };
+    series_links_get(&new, &links);
     if (before == NULL) {
+        struct series_links now = series_links_of(buffer_slice(&links));
         emit_whole(out, &new);
+        /* A series with samples may be a copy, whose rules are not in force. */
+        struct series_links known = series_is_empty(&new) ? series_links_of(slice_from("")) : now;
+        if (now.has_source || now.rules.size > 0) {
+            emit_links(out, buffer_slice(&links), known, now, /* is_before= */ false);
+        }
     } else if (out->is_edit) {
         struct series old = series_of(before->large);
-        emit_change(out, &old, &new);
+        emit_linked_change(out, &old, &new, buffer_slice(&links));
     }
     return before == NULL || out->is_edit;
 }

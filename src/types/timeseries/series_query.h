@@ -18,6 +18,9 @@ struct series_query {
     bool is_reverse;
     /* True if LATEST was given. */
     bool wants_open_bucket;
+    /* The open bucket of the series' rule (series_latest), which counts as its newest sample. */
+    bool has_open_bucket;
+    struct series_sample open_bucket;
     /* The most rows of the result. */
     uint64_t rows_max;
 

@@ -19,6 +19,9 @@ void series_scan_begin(struct series_scan *scan, const struct series *series,
         to = min_u64(to, query->times[query->times_count - 1]);
     }
     series_cursor_begin(&scan->cursor, series, from, to, query->is_reverse);
+    uint64_t open = query->open_bucket.time;
+    scan->owes_open_bucket = query->has_open_bucket && open >= from && open <= to &&
+                             (open > series->newest || series_is_empty(series));
     scan->series = series;
     scan->query = query;
     scan->work = scan->rows = scan->empty_buckets = 0;
@@ -41,11 +44,25 @@ static bool passes(const struct series_query *query, uint64_t time, double value
             bsearch(&time, query->times, query->times_count, sizeof(time), compare_u64) != NULL);
 }
 
+static bool batch_next(struct series_scan *scan)
+{
+    struct series_cursor *cursor = &scan->cursor;
+    if (!(scan->owes_open_bucket && scan->query->is_reverse) && series_cursor_fill(cursor)) {
+        return true;
+    }
+    cursor->at = 0;
+    cursor->batch.count = scan->owes_open_bucket;
+    cursor->batch.times[0] = scan->query->open_bucket.time;
+    cursor->batch.values[0] = scan->query->open_bucket.value;
+    scan->owes_open_bucket = false;
+    return cursor->batch.count > 0;
+}
+
 static void refill(struct series_scan *scan)
 {
     const struct series_query *query = scan->query;
     struct series_batch *batch = &scan->cursor.batch;
-    scan->is_drained = !series_cursor_fill(&scan->cursor);
+    scan->is_drained = !batch_next(scan);
     scan->work += ROW_WORK + (uint64_t)batch->count * series_query_columns(query);
     if (!query->filters_values && query->times_count == 0) {
         return;

@@ -42,6 +42,8 @@ struct series_scan {
     /* The cursor's batch holds only samples that have passed the filters. */
     struct series_cursor cursor;
     bool is_drained;
+    /* True if the query's open bucket is still to come. */
+    bool owes_open_bucket;
 
     /* True while samples are being added to `bucket`. */
     bool is_open;

@@ -3,8 +3,21 @@
  *
  * No write needs an estimate of its growth, since a sample takes less memory than its arguments.
  */
+#include "storage/series/series_rules.h"
 #include "types/timeseries/series_emit.h"
 #include "types/timeseries/series_rdb.h"
+
+static enum links links_of(const struct kv_entry *entry)
+{
+    struct series series = { .large = kv_entry_large(entry) };
+    struct slice source;
+    if (series.large == NULL || tree_count(&series.large->members) == 1) {
+        return LINKS_NONE;
+    }
+    return series_rules_count(&series) > 0   ? LINKS_FOLLOWED_BY_WRITES
+           : series_source(&series, &source) ? LINKS_PASSIVE
+                                             : LINKS_NONE;
+}
 
 const struct type_ops timeseries_type_ops = {
     .rdb_read = series_rdb_read,
@@ -12,4 +25,5 @@ const struct type_ops timeseries_type_ops = {
     .rdb_bytes = series_rdb_bytes,
     .emit = series_emit,
     .is_emitted_whole = true,
+    .links = links_of,
 };

@@ -76,6 +76,7 @@ BY_HAND = {
     "json.strappend": 'KEY $..* "x"',
     "restore": "KEY 0 PAYLOAD REPLACE",
     "tdigest.trimmed_mean": "KEY 0.1 0.9",
+    "ts.createrule": "KEY missing AGGREGATION sum 10",
     "xcfgset": "KEY IDMP-DURATION 10",
     "xgroup|create": "KEY new 0",
     "xsetid": "KEY 9-0",

@@ -323,6 +323,8 @@ static const struct argument {
     { " retention ", .choices = "0 0 10 50" },
     { " chunk-size ", .choices = "48 4096" },
     { " aggregators ", .choices = "avg twa min,last,countnan std.s" },
+    { " aggregator ", .choices = "sum twa last max" },
+    { " align-timestamp ", .choices = "0 1" },
     { " bucket-timestamp ", .choices = "start mid end" },
     { " compression ", .choices = "1 1 2 100" },
     { " quantile low-quantile ", .choices = "0 0.25 0.5" },
@@ -419,7 +421,7 @@ bool row_is_drawn(const struct command *command)
         (command->flags & COMMAND_SCRIPT) != 0 ||
         strcmp(command_container(command)->group, "search") == 0 ||
         is_listed(" exec watch readout redeliver script|cache script|touch script|revision "
-                  "script|suspend script|resume ",
+                  "script|suspend script|resume ts._step ts._peek ",
                   name) ||
         strcmp(command_container(command)->name, "standby") == 0 ||
         command_subcommand_at(command, 0) != NULL;

@@ -23,8 +23,12 @@ static ALWAYS_INLINE bool leader_needs_overlay(const struct shard *shard,
         return request->kind == REQUEST_LISTING_READ || !request_may_be_log_entry(request);
     }
     if (LIKELY(request->command->spread == SPREAD_NONE && request->scope < GROUP_WIDE &&
-               (request->command->flags & (COMMAND_MOVABLE_KEYS | COMMAND_OTHER_KEYS)) == 0)) {
+               (request->command->flags &
+                (COMMAND_MOVABLE_KEYS | COMMAND_OTHER_KEYS | COMMAND_LINKS)) == 0)) {
         return false;
+    }
+    if (writes_one_key_or_links(request->command)) {
+        return !request->is_unlinked;
     }
     if (request->command->spread == SPREAD_SPLIT) {
         /* An idempotent request runs once at the leader, over an overlay of uncommitted writes, so

@@ -52,6 +52,8 @@ struct batch_plan {
     /* True if a script waits for the reply to each call that it sends to a leader, because a call
      * that it did not wait for has failed. */
     bool defers_nothing;
+    /* True if a run stops at each remote call whose reply may name a link to follow. */
+    bool awaits_links;
     /* True if even large values are copied to the coordinator, instead of sending calls to their
      * leaders. */
     bool fetches_all;
@@ -69,6 +71,8 @@ struct batch_breakup {
     /* The batch needs more participants than the limit for all running batches of its class has
      * left. */
     bool for_room;
+    /* A plain command has found links to follow, so the requests have to run over copies. */
+    bool for_links;
 };
 
 struct batch {

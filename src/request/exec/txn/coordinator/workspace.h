@@ -221,6 +221,8 @@ struct workspace {
     bool is_splitting;
     /* The number of remote calls after which a run has gone on without the reply. */
     uint64_t unanswered;
+    /* True if a run has gone on without a reply that might have named a link to follow. */
+    bool has_passed_link;
     /* These say that the attempt has to restart: unchanged, with plan.fetches_all, or in
      * BATCH_CLASS_WIDE. */
     bool must_repeat, must_fetch, must_widen;

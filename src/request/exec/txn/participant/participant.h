@@ -424,7 +424,7 @@ void holder_drop_effects(struct participant *participant, struct holder *holder)
 
 /* ── send_two_phase_messages.c ───────────────────────────────────────────────────────────────── */
 
-extern const char step_malformed[], txn_too_large[], txn_home_damaged[];
+extern const char step_malformed[], txn_too_large[], txn_linked[], txn_home_damaged[];
 
 static inline bool step_reads(enum step_kind kind)
 {

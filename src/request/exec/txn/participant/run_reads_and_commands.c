@@ -22,6 +22,7 @@
 #include "storage/kv/recent_key_removals.h"
 #include "storage/snapshot/cold_value_reads.h"
 #include "storage/values/items_large_value.h"
+#include "types/generic/value_dispatch.h"
 #include "types/generic/write_memory_estimate.h"
 #include "wire/forward_wire.h"
 #include "wire/key_counts_wire.h"
@@ -275,7 +276,8 @@ static bool call_read(struct running *running, struct slice *bytes, struct comma
     if (ctx->command == NULL || command_check(ctx->command, call.argc, call.argv) != COMMAND_FITS ||
         (ctx->command->flags & allowed) == 0 ||
         (ctx->command->flags & ~allowed & (COMMAND_WRITE | COMMAND_TRANSACTION)) != 0 ||
-        !command_names_its_keys(ctx->command, call.argc, call.argv)) {
+        !(writes_one_key_or_links(ctx->command) ||
+          command_names_its_keys(ctx->command, call.argc, call.argv))) {
         return false;
     }
     if (has_one_key(ctx->command)) {
@@ -368,6 +370,11 @@ static bool run_call(struct running *running, const struct operation *operation)
         ctx.effects = running->ctx.effects = holder_effects(participant, running->holder);
         effects_reclaim(ctx.effects);
         ctx.effects->writer = events_writer(rest);
+    }
+    if (UNLIKELY(writes_one_key_or_links(ctx.command)) &&
+        value_links(db_look(&ctx, ctx.argv[1])) == LINKS_FOLLOWED_BY_WRITES) {
+        running->error = txn_linked;
+        return false;
     }
     uint64_t steps = ctx.effects != NULL ? ctx.effects->steps : 0;
     participant->scratch.size = 0;

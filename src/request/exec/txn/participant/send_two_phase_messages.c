@@ -17,6 +17,7 @@ const char step_malformed[] =
     "ERR a node in this transaction runs another version; finish the upgrade";
 const char txn_too_large[] =
     "ERR what it would change is too large for the log; nothing was written";
+const char txn_linked[] = "TRYAGAIN a key has links to other keys";
 const char txn_home_damaged[] =
     "UNKNOWN the partition that decides the transaction is damaged; the "
     "write may or may not take effect";

@@ -64,7 +64,8 @@ void batch_retry_or_fail(struct batch *batch)
      * twice. */
     ASSERT(!batch_may_be_committed(batch) || batch->failure.size > 0);
     bool must_dissolve = batch->workspace->must_widen || batch->breakup.into_requests ||
-                         batch->breakup.for_room || batch->breakup.into_smaller;
+                         batch->breakup.for_room || batch->breakup.for_links ||
+                         batch->breakup.into_smaller;
     attempt_end(batch);
     if (batch->failure.size == 0) {
         batch->txns->stats.repeats++;

@@ -67,6 +67,14 @@ static void on_error(struct part *part)
         batch_lose(batch);
         return;
     }
+    if (says(resp, txn_linked)) {
+        for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+            request_at(at)->is_plain = false;
+        }
+        batch->breakup.for_links = true;
+        batch_abort(batch);
+        return;
+    }
     if (is_error && !is_doubt && !is_of_group(resp) && part_is_divisible(part)) {
         /* The requests' replies may be too long only together.  They are kept apart, or they would
          * fail in the same way again. */

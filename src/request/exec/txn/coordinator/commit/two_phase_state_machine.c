@@ -441,7 +441,8 @@ static bool gives_up(struct batch *batch)
         batch->running->batch_class = BATCH_CLASS_WIDE;
         batch->running->is_alone = true;
     }
-    batch->plan.fetches_all |= workspace->must_fetch;
+    batch->plan.fetches_all |= workspace->must_fetch && !workspace->has_passed_link;
+    batch->plan.awaits_links |= workspace->must_fetch && workspace->has_passed_link;
     batch->plan.needs_locks |= needs_locks;
     bool may_fit_divided =
         batch_has_strangers(batch) || (workspace->shift > 0 && workspace->error == calls_too_large);

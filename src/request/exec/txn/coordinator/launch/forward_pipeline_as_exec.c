@@ -48,7 +48,8 @@ struct bundle {
 static bool call_fits(const struct call *call)
 {
     const struct command *command = call->command;
-    return command == NULL || (command->flags & (COMMAND_SCRIPT | COMMAND_PUBSUB)) != 0 ||
+    return command == NULL ||
+           (command->flags & (COMMAND_SCRIPT | COMMAND_PUBSUB | COMMAND_LINKS)) != 0 ||
            (command->parent == NULL && (command_effect(command, call->argc, call->argv) &
                                         (COMMAND_KEYSPACE | COMMAND_OTHER_KEYS)) == 0);
 }

@@ -48,15 +48,17 @@ static bool crosses_groups(const struct request *request)
     }
     /* SORT with patterns needs other groups.  PUBLISH and the commands of the script catalog do
      * not. */
-    return (command->flags & (COMMAND_SCRIPT | COMMAND_TRANSACTION | COMMAND_OTHER_KEYS)) == 0 &&
+    return (command->flags &
+            (COMMAND_SCRIPT | COMMAND_TRANSACTION | COMMAND_OTHER_KEYS | COMMAND_LINKS)) == 0 &&
            (command_effect(command, request->argc, request->argv) & COMMAND_OTHER_KEYS) != 0;
 }
 
-/* Returns true if a script or transaction may use keys of other groups, which only running it can
+/* Returns true if a script, a transaction or a command that follows links may use keys of other groups, which only running it can
  * tell. */
 static bool may_cross_groups(const struct request *request)
 {
-    return (request->command->flags & (COMMAND_SCRIPT | COMMAND_TRANSACTION)) != 0 &&
+    return (request->command->flags & (COMMAND_SCRIPT | COMMAND_TRANSACTION | COMMAND_LINKS)) !=
+               0 &&
            !command_names_its_keys(request->command, request->argc, request->argv);
 }
 

@@ -290,6 +290,11 @@ static void run_by_its_keys(struct workspace *workspace, struct command_ctx *ctx
         run_here(ctx);
     } else if (workspace->remote.is_guessing) {
         guess_at(workspace, ctx, there);
+    } else if (command_follows_links(ctx->command, ctx->argc, ctx->argv)) {
+        /* Such a command reaches its keys only through remote.call. */
+        if (!splitting_run(workspace, ctx)) {
+            ctx->command->run(ctx);
+        }
     } else if (together == keys && may_go_whole(ctx)) {
         ship(workspace, ctx, there);
     } else if (together == keys || !splitting_run(workspace, ctx)) {

@@ -91,6 +91,7 @@ void remote_calls_send_deferred(struct workspace *workspace);
  * command needs all its values in one place. */
 bool splitting_run(struct workspace *workspace, struct command_ctx *ctx);
 const struct remote_steps *splitting_steps(struct remote *remote, struct slice key);
+bool splitting_call(struct remote *remote, struct command_ctx *call, bool is_awaited);
 
 /* ── transaction_time_choice.c ───────────────────────────────────────────────────────────────── */
 

@@ -27,6 +27,9 @@ struct plain_call {
 static uint32_t partition_of(const struct shard *shard, const struct request *record,
                              const struct call *call)
 {
+    if (writes_one_key_or_links(call->command)) {
+        return keyspace_partition(&shard->keyspace, call->argv[1]);
+    }
     uint32_t scope = call->argv == record->argv
                          ? record->scope
                          : request_scope(shard, &(struct request){ .command = call->command,
@@ -36,7 +39,7 @@ static uint32_t partition_of(const struct shard *shard, const struct request *re
 }
 
 /* Returns true if the leader of the call's keys can run it as a plain command.  A blocking command
- * may be one if it is a client's own request, since it gets here only if it does not block. */
+ * may be one if it is a client's own request, since it gets here only if it does not block.  If a write finds links to follow, its leader says so (txn_linked). */
 static bool call_fits(const struct shard *shard, const struct request *record,
                       const struct call *call)
 {
@@ -49,7 +52,8 @@ static bool call_fits(const struct shard *shard, const struct request *record,
     }
     return (command->flags & unfit) == 0 && partition_of(shard, record, call) != SCOPE_NONE &&
            command->id != COMMAND_ID_move && command->id != COMMAND_ID_copy &&
-           (has_one_key(command) || command_names_its_keys(command, call->argc, call->argv));
+           (has_one_key(command) || writes_one_key_or_links(command) ||
+            command_names_its_keys(command, call->argc, call->argv));
 }
 
 bool plain_fits(const struct shard *shard, const struct request *record)

@@ -6,7 +6,7 @@
  * command that moves an element runs as it is, and makes its calls on the large key through
  * db/overlay/remote_key_hooks.h.
  *
- * Order: parts, commands by key, moves, entry points.
+ * Order: parts, commands by key, moves, links, entry points.
  */
 #include "request/exec/txn/coordinator/run/run.h"
 
@@ -382,6 +382,29 @@ const struct remote_steps *splitting_steps(struct remote *remote, struct slice k
     const struct workspace *workspace = (struct workspace *)remote;
     const struct copy *copy = workspace->is_splitting ? workspace_copy(workspace, key) : NULL;
     return copy != NULL && copy_is_there(workspace, copy) ? &steps : NULL;
+}
+
+/* ── links ───────────────────────────────────────────────────────────────────────────────────── */
+
+/* A run first goes on without an awaited reply, because most replies lead to no further remote call,
+ * and all calls of the request then share a round.  Otherwise the next run's calls differ, and the
+ * attempt restarts with plan.awaits_links. */
+bool splitting_call(struct remote *remote, struct command_ctx *call, bool is_awaited)
+{
+    struct workspace *workspace = (struct workspace *)remote;
+    struct parts parts = parts_begin(call);
+    bool was_splitting = workspace->is_splitting;
+    workspace->is_splitting = true;
+    remote_calls_run(remote, call);
+    workspace->is_splitting = was_splitting;
+    if (are_answered(&parts)) {
+        return true;
+    }
+    if (is_awaited && (call->is_scripted || workspace->batch->plan.awaits_links)) {
+        remote->is_guessing = remote->is_halted = true;
+    }
+    workspace->has_passed_link |= is_awaited && !remote->is_halted;
+    return false;
 }
 
 /* ── entry points ────────────────────────────────────────────────────────────────────────────── */

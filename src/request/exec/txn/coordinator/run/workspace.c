@@ -75,9 +75,13 @@ struct workspace *workspace_new(struct batch *batch)
         workspace->copies = mem_zalloc(COPIES_FIRST * sizeof(struct copy *));
         workspace->copies_capacity = COPIES_FIRST;
     }
-    workspace->remote =
-        (struct remote){ need_key,        need_partition, remote_calls_run,
-                         splitting_steps, version_offset, .shares_table = !batch_is_wide(batch) };
+    workspace->remote = (struct remote){ need_key,
+                                         need_partition,
+                                         remote_calls_run,
+                                         splitting_steps,
+                                         splitting_call,
+                                         version_offset,
+                                         .shares_table = !batch_is_wide(batch) };
     workspace->txns = txns;
     workspace->batch = batch;
     workspace->promotes = batch_first(batch)->promotes;

@@ -1,0 +1,32 @@
+/*
+ * series_compaction.h — what the samples of a source do to its rules and their destinations.
+ *
+ * The code is pure, and works on one series at a time.  The source's side appends *changes* to a
+ * buffer, and the destination's side applies them.  A change is the destination's sized name, and
+ * then a struct series_change.
+ */
+#pragma once
+
+#include "storage/series/series_rules.h"
+#include "storage/series/series_samples.h"
+
+enum { SERIES_BUCKET_CLOSED, SERIES_BUCKET_CORRECTED, SERIES_BUCKETS_DELETED };
+
+struct series_change {
+    uint64_t kind;
+    uint64_t start;
+    /* The bits of the bucket's value, or the last time that is deleted. */
+    uint64_t argument;
+};
+
+/* Updates the rules after series_add has had this outcome. */
+void series_compact_sample(const struct series *source, struct series_sample sample,
+                           enum series_outcome outcome, struct buffer *changes);
+/* Returns false if a deletion that begins at `from` touches a bucket that retention has cut. */
+bool series_compaction_allows_deletion(const struct series *source, uint64_t from);
+/* Updates the rules after series_delete, before which the newest sample had the time `newest`.
+ * Returns true if it has stored a rule. */
+bool series_compact_deletion(const struct series *source, uint64_t from, uint64_t to,
+                             uint64_t newest, struct buffer *changes);
+/* Returns true if the change, which may be malformed, has changed the destination. */
+bool series_change_apply(struct series *destination, struct series_change change);

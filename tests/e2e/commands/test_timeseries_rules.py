@@ -1,0 +1,276 @@
+#!/usr/bin/python3
+"""Compaction rules: beside brute force, on one node and across groups, and beside Redis's module if
+REDISTIMESERIES names it."""
+
+import os
+import random
+import subprocess
+import unittest
+from typing import Any
+
+import e2e_path  # noqa: F401
+import cluster
+import harness
+import test_timeseries
+import wire
+from series_model import AGGREGATORS, Series, buckets, draw_write
+from test_change_feed import Feed, commands_of, info
+from test_timeseries import MODULE, OPTIONS, SEEDS, SERVER, figures, plain, script
+
+
+def setUpModule() -> None:
+    unittest.enterModuleContext(SERVER)
+
+
+def lines(text: str) -> list[list[str]]:
+    return [line.split() for line in text.split(";")]
+
+
+def create(source: str, rules: dict[str, tuple[str, int, int]]) -> list[tuple[Any, ...]]:
+    return [("TS.CREATE", source), *(words for key, rule in rules.items() for words in (
+        ("TS.CREATE", key), ("TS.CREATERULE", source, key, "AGGREGATION", *rule)))]
+
+
+def run_somehow(client: wire.Client, rng: random.Random, writes: list[Any]) -> Any:
+    way = rng.randrange(3)
+    return plain(client.pipeline(writes) if way == 0 else client.call(*script(*writes)) if way == 1
+                 else client.pipeline([("MULTI",), *writes, ("EXEC",)])[-1])
+
+
+class Case(test_timeseries.Case):
+    def random_writes(self, clients: list[wire.Client], seed: int, steps: int) -> list[str]:
+        """Each destination holds the source's closed buckets, and with LATEST all.  Returns the
+        keys."""
+        rng, model, source = random.Random(seed), Series(), f"source{seed}"
+        rules = {f"{name}{seed}": (name, rng.choice((7, 100, 900)), rng.randrange(2000))
+                 for name in rng.sample(AGGREGATORS, 4)}
+        self.assertEqual(set(clients[0].pipeline(create(source, rules))), {b"OK"})
+        for _ in range(steps):
+            writes, replies = [], []
+            for _ in range(rng.choice((1, 4))):
+                writes.append(draw_write(rng, source, model.newest, seed % 4, [0]))
+                replies.append(model.run(*writes[-1]))
+            self.assertEqual(run_somehow(rng.choice(clients), rng, writes), replies, (seed, writes))
+            key = rng.choice(list(rules))
+            name, duration, align = rules[key]
+            rows = buckets(sorted(model.samples.items()), [name], duration, align, False)
+            start = max(model.newest - (model.newest - align) % duration, 0)
+            closed, latest, backwards, last = rng.choice(clients).pipeline(lines(
+                f"TS.RANGE {key} - +; TS.RANGE {key} - + LATEST; TS.REVRANGE {key} - + LATEST;"
+                f"TS.GET {key} LATEST"))
+            self.is_close(closed, [row for row in rows if row[0] < start], (seed, key, writes))
+            self.is_close(latest, rows, (seed, key, writes))
+            self.assertEqual((backwards[::-1], last), (latest, latest[-1] if latest else []))
+        return [source, *rules]
+
+    def says(self, text: str, *wanted: Any) -> None:
+        replies = self.client.pipeline(lines(text))
+        self.assertEqual(plain(replies[len(replies) - len(wanted):]), list(wanted), replies)
+
+    def links(self, key: str) -> tuple[Any, list[bytes]]:
+        found = figures(self.call("TS.INFO", key))
+        return found[b"sourceKey"], [rule[0] for rule in found[b"rules"]]
+
+
+RULE = "TS.CREATE a; TS.CREATE b; TS.CREATERULE a b AGGREGATION sum 10;"
+
+
+class OneNode(Case):
+    def test_random_writes_and_a_copy_that_follows_the_feed(self) -> None:
+        copy = self.enterContext(wire.Client(self.enterContext(harness.Server(*OPTIONS)).port))
+        feed = Feed(self, SERVER.port)
+        feed.line()
+        for seed in SEEDS:
+            keys = self.random_writes([self.client], seed, 80)
+            self.call("SET", "mark", seed)
+            self.assertNotIn("Error", repr(copy.pipeline(commands_of(feed.until("mark")))))
+            for key in keys:
+                self.assertEqual(copy.call("DUMP", key), self.call("DUMP", key), key)
+
+    def test_a_rule_counts_while_both_ends_agree(self) -> None:
+        self.says(RULE + "TS.ADD a 1 1; COPY a c; TS.ADD c 50 1; TS.RANGE b - +", [])
+        self.assertEqual((self.links("a"), self.links("b"), self.links("c")),
+                         ((None, [b"b"]), (b"a", []), (None, [])))
+        self.says("RENAME a x; RENAMENX b x; RENAME a a", None, None, b"OK")
+        self.says("DEL b; TS.CREATE b; TS.ADD a 20 2; TS.RANGE b - + LATEST", [])
+        self.assertEqual(self.links("a"), (None, []))
+        self.says("TS.CREATERULE a b AGGREGATION max 10; TS.MADD a 31 3 a 40 4; TS.RANGE b - +",
+                  [[30, b"3"]])
+        self.says("PEXPIREAT a 1; TS.GET b LATEST; TS.DELETERULE a b; RENAME b x; TS.DELETERULE a b",
+                  [30, b"3"], b"OK", b"OK", None)
+        self.says("SET b text; TS.ADD c 90 1; GET b", 90, b"text")
+
+    def test_a_rule_stays_in_its_database(self) -> None:
+        self.says(RULE + "SELECT 3;" + RULE + "TS.MADD a 1 5 a 10 1; SWAPDB 3 4; SELECT 4;"
+                  "TS.ADD a 20 1; TS.RANGE b - +; SELECT 0; TS.RANGE b - + LATEST",
+                  [[0, b"5"], [10, b"1"]], b"OK", [])
+
+    def test_retention_of_both_ends(self) -> None:
+        self.says(RULE + "TS.ALTER a RETENTION 3; TS.ALTER b RETENTION 10; TS.MADD a 1 1 a 9 2;"
+                  "TS.ADD a 10 4; TS.RANGE b - +; TS.DEL a 9 9; TS.MADD a 20 8 a 30 1;"
+                  "TS.RANGE b - +", [[0, b"3"]], None, [20, 30], [[10, b"4"], [20, b"8"]])
+
+    def test_twa_reaches_the_edges_of_its_bucket(self) -> None:
+        """The samples lie on the line y = x."""
+        self.says("TS.CREATE a; TS.CREATE b; TS.CREATERULE a b AGGREGATION twa 10;"
+                  "TS.MADD a 4 4 a 12 12 a 17 17 a 26 26 a 33 33 a 23 23; TS.RANGE b - +",
+                  [[0, b"7"], [10, b"15"], [20, b"25"]])
+
+    def test_a_write_meets_a_rule_that_is_logged_but_not_applied(self) -> None:
+        self.says(RULE + "TS.ADD a 1 5", 1)
+        dump = self.call("DUMP", "a")
+        for at in range(10, 200, 10):
+            self.says("DEL a; TS.DEL b - +; TS.CREATE a", b"OK")
+            self.client.pipeline([("RESTORE", "a", 0, dump, "REPLACE"), ("TS.ADD", "a", at, 1)])
+            self.says("TS.RANGE b - +", [[0, b"5"]])
+
+    def test_events_watch_and_tracking_see_the_destination(self) -> None:
+        self.call("CONFIG", "SET", "notify-keyspace-events", "Kd")
+        self.addCleanup(self.call, "CONFIG", "SET", "notify-keyspace-events", "")
+        listener, watcher, cacher = (self.enterContext(wire.Client(SERVER.port)) for _ in range(3))
+        listener.call("SUBSCRIBE", "__keyspace@0__:b")
+        self.says(RULE + "TS.ADD a 1 1", 1)
+        watcher.pipeline(lines("WATCH b; MULTI; PING"))
+        cacher.pipeline(lines("HELLO 3; CLIENT TRACKING ON; TS.GET b"))
+        self.says("TS.ADD a 10 1; TS.DELETERULE a b", 10, b"OK")
+        self.assertNotIsInstance(watcher.call("EXEC"), list)
+        self.assertIn("invalidate", repr(cacher.reply()))
+        self.assertEqual([listener.reply()[2] for _ in range(4)],
+                         b"ts.create ts.createrule:dest ts.add:dest ts.deleterule:dest".split())
+
+    def test_rights_are_needed_only_to_create_the_rule(self) -> None:
+        self.addCleanup(self.call, "ACL", "DELUSER", "sensor")
+        self.says(RULE + "TS.CREATE c; ACL SETUSER sensor on nopass ~a +@all", b"OK")
+        sensor = self.enterContext(wire.Client(SERVER.port))
+        self.assertEqual(plain(sensor.pipeline(lines(
+            "AUTH sensor x; TS.MADD a 1 1 a 10 1; TS.CREATERULE a c AGGREGATION sum 5;"
+            "TS._STEP a RUN TS.ADD c 1 1; TS._PEEK a x TS.GET b"))),
+            [b"OK", [1, 10], None, None, None])
+        self.says("TS.RANGE b - +; TS.RANGE c - +", [[0, b"1"]], [])
+
+
+class Groups(Case):
+    def setUp(self) -> None:
+        self.nodes = self.enterContext(cluster.Quick(3, *OPTIONS, groups=4))
+        self.clients = [self.enterContext(wire.Client(node.port)) for node in self.nodes.nodes]
+        self.client = self.clients[0]
+        self.call = self.client.call
+
+    def test_random_writes(self) -> None:
+        for seed in SEEDS:
+            self.random_writes(self.clients, seed, 30)
+
+    def test_long_series_stay_where_they_are(self) -> None:
+        def traffic() -> int:
+            return sum(info(node, "cluster_net_output_bytes") for node in self.nodes.nodes)
+        rng, sources = random.Random(1), ["k0", "k1", "k2"]
+        for key in (*sources, *(source + ":slow" for source in sources)):
+            self.call("TS.CREATE", key)
+            for first in range(0, 150000, 15000):
+                self.call("TS.MADD", *(x for at in range(first, first + 15000)
+                                       for x in (key, at, rng.random())))
+        before = traffic()
+        for key in sources:
+            self.says(f"TS.CREATERULE {key} {key}:slow AGGREGATION sum 10", b"OK")
+        for at in range(150000, 150060, 5):
+            writes = ([("TS.MADD", *(x for key in sources for x in (key, at, 1)))] if at % 20 == 0
+                      else [("TS.ADD", key, at, 1) for key in sources])
+            self.assertNotIn("None", repr(run_somehow(rng.choice(self.clients), rng, writes)))
+        for key in sources:
+            self.says(f"TS.DEL {key} 150000 150000; TS.RANGE {key}:slow 150000 + LATEST",
+                      [[at, b"1" if at == 150000 else b"2"] for at in range(150000, 150060, 10)])
+            self.assertEqual(self.links(key), (None, [key.encode() + b":slow"]))
+            self.says(f"TS.DELETERULE {key} {key}:slow", b"OK")
+        self.assertLess(traffic() - before, 700000)     # each series has 1,100 kB
+
+
+@unittest.skipUnless(os.path.exists(MODULE), "REDISTIMESERIES does not name the module")
+class BesideTheModule(Case):
+    NAMES = [*AGGREGATORS, "twa"]
+
+    def setUp(self) -> None:
+        super().setUp()
+        program = os.environ.get("REDIS_8_SERVER",
+                                 os.path.join(harness.ROOT, "build/peers/redis/bin/redis-server"))
+        self.redis = self.enterContext(harness.Server(
+            "--loadmodule", MODULE, "--repl-diskless-sync-delay", "0", kind="redis",
+            program=program))
+        self.real = self.enterContext(wire.Client(self.redis.port))
+
+    def write(self, clients: list[wire.Client], rng: random.Random, steps: int) -> None:
+        """Redis keeps a wrong bucket if the newest sample is deleted, and folds NaN into late
+        samples' buckets, so neither happens here."""
+        for _ in range(steps):
+            newest = figures(clients[0].call("TS.INFO", "k"))[b"lastTimestamp"]
+            words = draw_write(rng, "k", newest, 1, [0])
+            if words[0] != "TS.DEL" or words[3] < newest - 100:
+                self.assertEqual(len({repr(client.call(*words)) for client in clients}), 1, words)
+
+    def agree(self, names: list[str], *options: str) -> None:
+        for name in names:
+            query = ("TS.RANGE", name, "-", "+", *options)
+            self.is_close(self.call(*query), self.real.call(*query), query)
+
+    def await_mark(self, writer: wire.Client, reader: wire.Client, mark: bytes) -> None:
+        writer.call("SET", "mark", mark)
+        harness.await_true("all has come", lambda: reader.call("GET", "mark") == mark)
+
+    def test_random_writes(self) -> None:
+        for seed in SEEDS:
+            rng = random.Random(seed)
+            rules = {name: (name, rng.choice((7, 100)), rng.randrange(50)) for name in self.NAMES}
+            for client in self.client, self.real:
+                client.pipeline([("FLUSHALL",), ("TS.CREATE", "k"), *create("k", rules)[1:]])
+            for _ in range(15):
+                self.write([self.client, self.real], rng, 6)
+                self.agree(self.NAMES, "LATEST")
+
+    def test_errors_and_links(self) -> None:
+        rng = random.Random(1)
+        for client in self.client, self.real:
+            client.pipeline(lines("TS.CREATE a; TS.CREATE b; TS.CREATE c; TS.CREATE d; SET s 1"))
+        for _ in range(1500):
+            keys = rng.choices("abcdabcdsm", k=2)
+            words = ["TS.DELETERULE", *keys] if rng.random() < 0.4 else [
+                "TS.CREATERULE", *keys, *rng.choice((
+                    *["AGGREGATION sum 5", "AGGREGATION twa 9 4"] * 4, "AGGREGATION x 5", "x sum 5",
+                    "AGGREGATION sum 0", "AGGREGATION sum 5 -1", "AGGREGATION sum,min 5",
+                    "AGGREGATION sum", "AGGREGATION sum 5 1 1")).split()]
+            self.assertEqual(self.call(*words), self.real.call(*words), words)
+            if keys[0] in "abcd":
+                self.assertEqual(*(figures(client.call("TS.INFO", keys[0]))
+                                   for client in (self.client, self.real)))
+
+    def test_import_follows_a_live_redis(self) -> None:
+        rng = random.Random(1)
+        self.real.pipeline(create("k", {name: (name, 100, 3) for name in self.NAMES[1:]}))
+        self.write([self.real], rng, 40)
+        process = self.enterContext(subprocess.Popen(
+            [harness.MINIDB_CLI, "-p", str(SERVER.port), "import", "--follow",
+             f"127.0.0.1:{self.redis.port}"], stdout=subprocess.DEVNULL,
+            env={**os.environ, "XDG_STATE_HOME": self.redis.directory}))
+        self.addCleanup(process.kill)
+        self.write([self.real], rng, 40)
+        self.await_mark(self.real, self.client, b"1")
+        self.real.pipeline(create("k", {self.NAMES[0]: ("sum", 50, 0)}))
+        self.write([self.real], rng, 40)
+        self.await_mark(self.real, self.client, b"2")
+        self.agree(["k", *self.NAMES], "LATEST")
+
+    def test_a_redis_replica_follows(self) -> None:
+        rng = random.Random(2)
+        self.call("CONFIG", "SET", "psync-modules", "yes")
+        self.addCleanup(self.call, "CONFIG", "SET", "psync-modules", "no")
+        self.client.pipeline(create("k", {name: (name, 100, 3) for name in ("sum", "max")}))
+        self.write([self.client], rng, 30)
+        self.real.call("REPLICAOF", "127.0.0.1", SERVER.port)
+        self.await_mark(self.client, self.real, b"1")
+        self.says("TS.DELETERULE k max; TS.CREATE min; TS.CREATERULE k min AGGREGATION min 50", b"OK")
+        self.write([self.client], rng, 60)
+        self.await_mark(self.client, self.real, b"2")
+        self.agree(["k", "sum", "max", "min"], "LATEST")
+        self.assertNotIn(b"unknown command", self.real.call("INFO", "errorstats").lower())
+
+
+if __name__ == "__main__":
+    harness.main()
