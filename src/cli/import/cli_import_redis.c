@@ -16,6 +16,7 @@
 #include "base/text.h"
 #include "cli/backup/cli_rdb_mmap_reader.h"
 #include "cli/import/cli_self_import_check.h"
+#include "cli/import/cli_series_rules.h"
 #include "cli/import/cli_source_target_comparison.h"
 #include "cli/standby/cli_standby.h"
 
@@ -157,6 +158,14 @@ static bool value_take(struct redis *redis, struct rdb_record *record, enum cli_
         redis->import.keys_with_metadata += 1;
     }
     record->expire_ms = expiry < 0 ? 0 : (uint64_t)expiry + (source->says_when ? 0 : cli_wall_ms());
+    if (!compares(pass) && record_is_series(record)) {
+        if (!redis->has_series) {
+            /* The caller asks for the key again, this time with its rules. */
+            redis->has_series = true;
+            return true;
+        }
+        record_add_links(record, buffer_slice(&redis->links), &redis->linked_value);
+    }
     return record_take(redis, record, pass);
 }
 
@@ -169,9 +178,14 @@ static bool values_try(struct redis *redis, uint32_t database, struct slice *key
     if (!source_ready(source) || !source_select(source, database)) {
         return false;
     }
+    bool asks_links = redis->has_series && !compares(pass);
     for (struct slice rest = *keys; rest.size > 0;) {
         struct slice args[2] = { slice_from("DUMP"), keys_next(&rest) };
         cli_request(&conn->output, args, 2);
+        if (asks_links) {
+            args[0] = slice_from("TS.INFO");
+            cli_request(&conn->output, args, 2);
+        }
         args[0] = slice_from(source->says_when ? "PEXPIRETIME" : "PTTL");
         cli_request(&conn->output, args, 2);
     }
@@ -182,18 +196,31 @@ static bool values_try(struct redis *redis, uint32_t database, struct slice *key
         if (cli_conn_answer(conn) < 0) {
             break;
         }
-        struct rdb_record record = { .database = database, .key = keys_next(keys) };
+        if (asks_links) {
+            series_info_read(&conn->link.parser.reply, &redis->links, &redis->linked_keys);
+            if (cli_conn_answer(conn) < 0) {
+                break;
+            }
+        }
+        struct slice rest = *keys;
+        struct rdb_record record = { .database = database, .key = keys_next(&rest) };
         if (!value_take(redis, &record, kind, pass)) {
             /* Close the connection, because the remaining pipelined replies would never be read. */
             cli_conn_close(conn);
             return false;
         }
+        if (redis->has_series && !asks_links && !compares(pass)) {
+            cli_conn_close(conn);
+            break;
+        }
+        *keys = rest;
     }
     return true;
 }
 
 static bool values_take(struct redis *redis, uint32_t database, struct slice keys, enum pass pass)
 {
+    redis->linked_keys.size = 0;
     for (uint32_t tries = 0; keys.size > 0;) {
         size_t before = keys.size;
         if (!values_try(redis, database, &keys, pass)) {
@@ -207,9 +234,21 @@ static bool values_take(struct redis *redis, uint32_t database, struct slice key
     return true;
 }
 
+/* A feed does not report the destinations that a write to a time series changes, so the other ends of
+ * the keys' rules are copied too. */
 bool redis_keys_mirror(struct redis *redis, uint32_t database, struct slice keys)
 {
-    return values_take(redis, database, keys, PASS_CHANGE);
+    bool is_good = values_take(redis, database, keys, PASS_CHANGE);
+    CLEANUP(buffer_free) struct buffer linked = redis->linked_keys;
+    redis->linked_keys = (struct buffer){ 0 };
+    for (struct slice rest = buffer_slice(&linked); rest.size > 0;) {
+        comparison_mark_changed(redis->comparison, database, keys_next(&rest));
+    }
+    /* A key may be copied twice, and its older value must not arrive last. */
+    return is_good &&
+           (linked.size == 0 || (cli_load_finish(&redis->import.load) &&
+                                 values_take(redis, database, buffer_slice(&linked), PASS_CHANGE) &&
+                                 cli_load_finish(&redis->import.load)));
 }
 
 bool redis_keys_compare(struct redis *redis, uint32_t database, struct slice keys)
@@ -567,6 +606,9 @@ int import_redis_run(struct cli *cli, const struct cli_move_options *options, co
     key_set_free(&redis.seen);
     key_set_free(&redis.imported);
     buffer_free(&redis.payload);
+    buffer_free(&redis.links);
+    buffer_free(&redis.linked_value);
+    buffer_free(&redis.linked_keys);
     access_free(&redis.access);
     int status = import_end(&redis.import, is_good);
     return service.is_dismissed    ? CLI_EXIT_DISMISSED

@@ -25,6 +25,12 @@ struct redis {
     struct key_set imported;
     /* A scratch buffer for the reply to DUMP. */
     struct buffer payload;
+    /* True once the source has sent a time series.  TS.INFO is then asked of every copied key. */
+    bool has_series;
+    /* The links that TS.INFO has shown for the current key, and that key's value with them. */
+    struct buffer links, linked_value;
+    /* The keys at the other ends of the links of the keys that were just copied. */
+    struct buffer linked_keys;
     /* The state of --follow, owned by this struct, or NULL if changes are not followed. */
     struct follow *follow;
     /* The running comparison while changes are followed, owned by this struct, or NULL. */

@@ -48,6 +48,8 @@ struct series_links {
     struct slice rules;
 };
 
+#define SERIES_NO_LINKS slice_make("\0", 1)
+
 /* Opens encoded links.  Malformed ones have neither a source nor rules. */
 struct series_links series_links_of(struct slice encoded);
 bool series_links_are_valid(struct slice encoded);

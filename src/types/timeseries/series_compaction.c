@@ -149,6 +149,16 @@ void series_compact_sample(const struct series *source, struct series_sample sam
     }
 }
 
+void series_compaction_reopen(const struct series *source)
+{
+    CLEANUP(buffer_free) struct buffer name = { 0 };
+    struct series_rule rule;
+    for (uint32_t i = 0; series_rule_at(source, i, &rule); i++) {
+        reopen(source, &rule);
+        rule_store(source, &rule, &name);
+    }
+}
+
 bool series_compaction_allows_deletion(const struct series *source, uint64_t from)
 {
     struct series_rule rule;

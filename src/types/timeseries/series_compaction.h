@@ -28,5 +28,7 @@ bool series_compaction_allows_deletion(const struct series *source, uint64_t fro
  * Returns true if it has stored a rule. */
 bool series_compact_deletion(const struct series *source, uint64_t from, uint64_t to,
                              uint64_t newest, struct buffer *changes);
+/* Folds the open bucket of each rule anew from the samples. */
+void series_compaction_reopen(const struct series *source);
 /* Returns true if the change, which may be malformed, has changed the destination. */
 bool series_change_apply(struct series *destination, struct series_change change);

@@ -318,7 +318,7 @@ static void emit_linked_change(struct emitter *out, const struct series *old,
                         now = series_links_of(links);
     bool has_rules = was.rules.size > 0 || now.rules.size > 0;
     if (has_rules) {
-        emit_links(out, slice_make("", 1), was, now, /* is_before= */ true);
+        emit_links(out, SERIES_NO_LINKS, was, now, /* is_before= */ true);
     }
     emit_change(out, old, new);
     if (has_rules || !slice_equal(buffer_slice(&old_links), links)) {

@@ -2,8 +2,10 @@
 """Compaction rules: beside brute force, on one node and across groups, and beside Redis's module if
 REDISTIMESERIES names it."""
 
+import base64
 import os
 import random
+import signal
 import subprocess
 import unittest
 from typing import Any
@@ -83,7 +85,9 @@ class OneNode(Case):
         for seed in SEEDS:
             keys = self.random_writes([self.client], seed, 80)
             self.call("SET", "mark", seed)
-            self.assertNotIn("Error", repr(copy.pipeline(commands_of(feed.until("mark")))))
+            self.assertNotIn("Error", repr(copy.pipeline([
+                [base64.b64decode(word["base64"]) if isinstance(word, dict) else word
+                 for word in words] for words in commands_of(feed.until("mark"))])))
             for key in keys:
                 self.assertEqual(copy.call("DUMP", key), self.call("DUMP", key), key)
 
@@ -127,14 +131,16 @@ class OneNode(Case):
     def test_events_watch_and_tracking_see_the_destination(self) -> None:
         self.call("CONFIG", "SET", "notify-keyspace-events", "Kd")
         self.addCleanup(self.call, "CONFIG", "SET", "notify-keyspace-events", "")
-        listener, watcher, cacher = (self.enterContext(wire.Client(SERVER.port)) for _ in range(3))
+        listener, watcher = (self.enterContext(wire.Client(SERVER.port)) for _ in range(2))
         listener.call("SUBSCRIBE", "__keyspace@0__:b")
         self.says(RULE + "TS.ADD a 1 1", 1)
-        watcher.pipeline(lines("WATCH b; MULTI; PING"))
-        cacher.pipeline(lines("HELLO 3; CLIENT TRACKING ON; TS.GET b"))
+        cache = self.enterContext(wire.Client(SERVER.port))
+        number = cache.call("CLIENT", "ID")
+        cache.call("SUBSCRIBE", "__redis__:invalidate")
+        watcher.pipeline(lines(f"CLIENT TRACKING ON REDIRECT {number}; TS.GET b; WATCH b; MULTI"))
         self.says("TS.ADD a 10 1; TS.DELETERULE a b", 10, b"OK")
         self.assertNotIsInstance(watcher.call("EXEC"), list)
-        self.assertIn("invalidate", repr(cacher.reply()))
+        self.assertEqual(cache.reply()[2], [b"b"])
         self.assertEqual([listener.reply()[2] for _ in range(4)],
                          b"ts.create ts.createrule:dest ts.add:dest ts.deleterule:dest".split())
 
@@ -186,7 +192,7 @@ class Groups(Case):
 
 @unittest.skipUnless(os.path.exists(MODULE), "REDISTIMESERIES does not name the module")
 class BesideTheModule(Case):
-    NAMES = [*AGGREGATORS, "twa"]
+    KINDS = {"to:" + name: name for name in (*AGGREGATORS, "twa")}
 
     def setUp(self) -> None:
         super().setUp()
@@ -218,12 +224,13 @@ class BesideTheModule(Case):
     def test_random_writes(self) -> None:
         for seed in SEEDS:
             rng = random.Random(seed)
-            rules = {name: (name, rng.choice((7, 100)), rng.randrange(50)) for name in self.NAMES}
+            rules = {key: (name, rng.choice((7, 100)), rng.randrange(50))
+                     for key, name in self.KINDS.items()}
             for client in self.client, self.real:
-                client.pipeline([("FLUSHALL",), ("TS.CREATE", "k"), *create("k", rules)[1:]])
+                client.pipeline([("FLUSHALL",), *create("k", rules)])
             for _ in range(15):
                 self.write([self.client, self.real], rng, 6)
-                self.agree(self.NAMES, "LATEST")
+                self.agree([*self.KINDS], "LATEST")
 
     def test_errors_and_links(self) -> None:
         rng = random.Random(1)
@@ -243,7 +250,7 @@ class BesideTheModule(Case):
 
     def test_import_follows_a_live_redis(self) -> None:
         rng = random.Random(1)
-        self.real.pipeline(create("k", {name: (name, 100, 3) for name in self.NAMES[1:]}))
+        self.real.pipeline(create("k", {key: (name, 100, 3) for key, name in self.KINDS.items()}))
         self.write([self.real], rng, 40)
         process = self.enterContext(subprocess.Popen(
             [harness.MINIDB_CLI, "-p", str(SERVER.port), "import", "--follow",
@@ -252,10 +259,15 @@ class BesideTheModule(Case):
         self.addCleanup(process.kill)
         self.write([self.real], rng, 40)
         self.await_mark(self.real, self.client, b"1")
-        self.real.pipeline(create("k", {self.NAMES[0]: ("sum", 50, 0)}))
+        self.real.pipeline(create("k", {"late": ("sum", 50, 0)}))
         self.write([self.real], rng, 40)
-        self.await_mark(self.real, self.client, b"2")
-        self.agree(["k", *self.NAMES], "LATEST")
+        for mark in b"2", b"3":     # the second comes in a later round
+            self.await_mark(self.real, self.client, mark)
+        process.send_signal(signal.SIGINT)
+        self.assertEqual(process.wait(harness.WAIT_S), 0)
+        for client in self.client, self.real:
+            client.call("TS.ADD", "k", 10 ** 6, 1)
+        self.agree(["k", "late", *self.KINDS], "LATEST")
 
     def test_a_redis_replica_follows(self) -> None:
         rng = random.Random(2)
