@@ -174,7 +174,8 @@ struct proposal {
  * (services/transaction/request_fingerprint.h); of a part of one, as the part's leader sees it. */
 void shard_seal_origin(struct request_origin *origin, const struct command *command, uint32_t argc,
                        const struct slice *argv);
-/* Returns false if the command surely gives no value a link (COMMAND_LINKS) that it did not have. */
+/* Returns false if the command surely gives no value a link (COMMAND_LINKS) that it did not
+ * have. */
 bool shard_command_may_link(const struct command *command);
 /* Logs a write whose keys lie in one partition. */
 enum propose_result shard_propose_command(struct shard *shard, uint32_t partition,

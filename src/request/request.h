@@ -105,7 +105,8 @@ struct request {
     /* True if the write may exceed the memory limit.  It then runs before it is logged, on an
      * uncommitted layer over the keyspace (an overlay), so that it can still be refused. */
     bool may_not_fit;
-    /* True only while the leader logs a write with COMMAND_LINKS whose key is known to have none. */
+    /* True only while the leader logs a write with COMMAND_LINKS whose key is known to have
+     * none. */
     bool is_unlinked;
     /* The leader sets this along with OUTCOME_REPLAN if it still leads, but accepts no more
      * requests for now. */

@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "cli/bulk_load/cli_chunk_parser.h"
 #include "cli/bulk_load/cli_load.h"
+#include "cli/import/cli_series_rules.h"
 #include "storage/series/series_rules.h"
 
 enum { PART_BYTES = 256 << 10, TRIES_MAX = 10 };
@@ -32,7 +33,7 @@ bool load_digest(const struct rdb_record *record, uint64_t after_ms, struct rdb_
     uint64_t cursor = 0;
     bool is_read = rdb_load(&loaded, &reader, form) == RDB_OK;
     dialect.omits_times = true;
-    if (is_read && form.type == KV_TIMESERIES) {
+    if (is_read && record_is_series(record)) {
         /* Redis's DUMP has no rules. */
         struct series series = series_of(loaded.items.large);
         series_links_set(&series, SERIES_NO_LINKS);

@@ -234,8 +234,8 @@ static bool values_take(struct redis *redis, uint32_t database, struct slice key
     return true;
 }
 
-/* A feed does not report the destinations that a write to a time series changes, so the other ends of
- * the keys' rules are copied too. */
+/* A feed does not report the destinations that a write to a time series changes, so the other ends
+ * of the keys' rules are copied too. */
 bool redis_keys_mirror(struct redis *redis, uint32_t database, struct slice keys)
 {
     bool is_good = values_take(redis, database, keys, PASS_CHANGE);

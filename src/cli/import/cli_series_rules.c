@@ -10,7 +10,8 @@
 bool record_is_series(const struct rdb_record *record)
 {
     struct rdb_form form;
-    return rdb_form_of(record->form, record->value, &form) == RDB_OK && form.type == KV_TIMESERIES;
+    return rdb_form_of(record->form, record->value, &form) == RDB_OK &&
+           type_ops_of(form.type) == &timeseries_type_ops;
 }
 
 /* Returns the node with the value of a field of TS.INFO, or 0 if there is none. */

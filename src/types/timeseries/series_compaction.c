@@ -1,8 +1,8 @@
 /*
  * series_compaction.c — see series_compaction.h.
  *
- * An appended sample is folded into the rule's open bucket.  After any other change the buckets that
- * it touches are folded anew from the source's samples.
+ * An appended sample is folded into the rule's open bucket.  After any other change the buckets
+ * that it touches are folded anew from the source's samples.
  */
 #include "types/timeseries/series_compaction.h"
 

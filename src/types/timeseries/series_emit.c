@@ -5,9 +5,9 @@
  * that order the receiver's horizon never passes the final one, so its retention neither refuses
  * nor drops a sample that is to stay.  Samples that fall to retention need no command.
  *
- * A destination's buckets are written as changes of its own.  So a receiver that is minidb loses the
- * source's rules before those steps, and gets them back with their open buckets afterwards.  Redis
- * cannot be told an open bucket.  Its rules stay, and compute the same buckets.
+ * A destination's buckets are written as changes of its own.  So a receiver that is minidb loses
+ * the source's rules before those steps, and gets them back with their open buckets afterwards.
+ * Redis cannot be told an open bucket.  Its rules stay, and compute the same buckets.
  */
 #include "types/timeseries/series_emit.h"
 
@@ -214,10 +214,19 @@ static void emit_additions(struct emitter *out, const struct series *old, const 
 {
     struct series_cursor cursor;
     struct follower was;
+    struct slice source;
+    bool is_destination = series_source(new, &source);
     follower_begin(&was, old, span);
     series_cursor_begin(&cursor, new, span.from, span.to, /* is_reverse= */ false);
     for (struct series_sample now; !out->is_lost && series_cursor_next(&cursor, &now);) {
         if (!follower_reaches(&was, now.time) || !is_same(was.sample.value, now.value)) {
+            if (is_destination && now.time > old->newest) {
+                /* If Redis's own rule has written this bucket for a late sample, TS.ADD would store
+                 * it a second time. */
+                emit_command(out, "TS.DEL");
+                emit_number(out, (int64_t)now.time);
+                emit_number(out, (int64_t)now.time);
+            }
             emit_add(out, now, has_filter(new) ? "FIRST" : "LAST");
         }
     }
@@ -291,8 +300,8 @@ static void emit_rules(struct emitter *out, const char *command, struct series_l
     }
 }
 
-/* Sets the receiver's links to `links`.  The last argument is what a Redis replica gets instead: its
- * share of the commands that turn the rules of `old` into those of `new`. */
+/* Sets the receiver's links to `links`.  The last argument is what a Redis replica gets instead:
+ * its share of the commands that turn the rules of `old` into those of `new`. */
 static void emit_links(struct emitter *out, struct slice links, struct series_links old,
                        struct series_links new, bool is_before)
 {

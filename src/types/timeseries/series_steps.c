@@ -181,8 +181,8 @@ void series_deliver(struct command_ctx *ctx, struct slice key, struct slice chan
     /* A step is kept short enough to be sent instead of fetching its key. */
     enum { STEP_BYTES_MAX = 256 << 10 };
     if (ctx->effects == NULL && ctx->logged_under != 0) {
-        /* A leader logs no command that meets a rule (request/exec/leader/leader.c).  If one did, it
-         * still must not touch another partition. */
+        /* A leader logs no command that meets a rule (request/exec/leader/leader.c).  If one did,
+         * it still must not touch another partition. */
         return;
     }
     CLEANUP(buffer_free) struct buffer list = { 0 };
@@ -249,7 +249,8 @@ void series_read_in_step(struct command_ctx *ctx, struct slice found)
 static const char bad_step[] = "ERR TSDB: malformed step";
 
 /* Makes `out` the context of the command that a step carries from argv[3] on.  Returns false after
- * replying with an error, unless `run` is that command's function and the step's key its only key. */
+ * replying with an error, unless `run` is that command's function and the step's key its only
+ * key. */
 static bool carried_read(struct command_ctx *ctx, command_fn *run, struct command_ctx *out)
 {
     *out = *ctx;

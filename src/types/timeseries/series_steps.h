@@ -24,7 +24,8 @@ enum series_peek {
     SERIES_PEEK_NOTHING,
     /* The key holds another type. */
     SERIES_PEEK_WRONG_TYPE,
-    /* Another node has yet to answer.  The command will run again, and now replies with anything. */
+    /* Another node has yet to answer.  The command will run again, and now replies with
+     * anything. */
     SERIES_PEEK_PENDING,
 };
 
@@ -53,8 +54,8 @@ void series_read_in_step(struct command_ctx *ctx, struct slice found);
 
 /* ── the commands that steps run ─────────────────────────────────────────────────────────────── */
 
-/* Runs TS.ADD, TS.MADD, TS.INCRBY, TS.DECRBY or TS.DEL.  The changes of destinations are appended to
- * `outbox`, or are delivered if that is NULL. */
+/* Runs TS.ADD, TS.MADD, TS.INCRBY, TS.DECRBY or TS.DEL.  The changes of destinations are appended
+ * to `outbox`, or are delivered if that is NULL. */
 void series_write_samples(struct command_ctx *ctx, struct buffer *outbox);
 /* Runs TS.INFO, for which `found` is the live links.  Or runs TS.GET, TS.RANGE or TS.REVRANGE, for
  * which it is empty or the struct series_sample of series_latest. */

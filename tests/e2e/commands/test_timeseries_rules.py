@@ -100,7 +100,8 @@ class OneNode(Case):
         self.assertEqual(self.links("a"), (None, []))
         self.says("TS.CREATERULE a b AGGREGATION max 10; TS.MADD a 31 3 a 40 4; TS.RANGE b - +",
                   [[30, b"3"]])
-        self.says("PEXPIREAT a 1; TS.GET b LATEST; TS.DELETERULE a b; RENAME b x; TS.DELETERULE a b",
+        self.says("PEXPIREAT a 1; TS.GET b LATEST; TS.DELETERULE a b; RENAME b x;"
+                  "TS.DELETERULE a b",
                   [30, b"3"], b"OK", b"OK", None)
         self.says("SET b text; TS.ADD c 90 1; GET b", 90, b"text")
 
@@ -192,7 +193,8 @@ class Groups(Case):
 
 @unittest.skipUnless(os.path.exists(MODULE), "REDISTIMESERIES does not name the module")
 class BesideTheModule(Case):
-    KINDS = {"to:" + name: name for name in (*AGGREGATORS, "twa")}
+    # Redis shows buckets in which countnan has found nothing, but only some of them.
+    KINDS = {"to:" + name: name for name in (*AGGREGATORS, "twa") if name != "countnan"}
 
     def setUp(self) -> None:
         super().setUp()
@@ -205,10 +207,11 @@ class BesideTheModule(Case):
 
     def write(self, clients: list[wire.Client], rng: random.Random, steps: int) -> None:
         """Redis keeps a wrong bucket if the newest sample is deleted, and folds NaN into late
-        samples' buckets, so neither happens here."""
+        samples' buckets, so neither happens here.  With IGNORE a replica would see the first."""
         for _ in range(steps):
             newest = figures(clients[0].call("TS.INFO", "k"))[b"lastTimestamp"]
             words = draw_write(rng, "k", newest, 1, [0])
+            words = words[:6] if words[0] == "TS.ALTER" else words
             if words[0] != "TS.DEL" or words[3] < newest - 100:
                 self.assertEqual(len({repr(client.call(*words)) for client in clients}), 1, words)
 
@@ -277,7 +280,8 @@ class BesideTheModule(Case):
         self.write([self.client], rng, 30)
         self.real.call("REPLICAOF", "127.0.0.1", SERVER.port)
         self.await_mark(self.client, self.real, b"1")
-        self.says("TS.DELETERULE k max; TS.CREATE min; TS.CREATERULE k min AGGREGATION min 50", b"OK")
+        self.says("TS.DELETERULE k max; TS.CREATE min; TS.CREATERULE k min AGGREGATION min 50",
+                  b"OK")
         self.write([self.client], rng, 60)
         self.await_mark(self.client, self.real, b"2")
         self.agree(["k", "sum", "max", "min"], "LATEST")

@@ -3,17 +3,18 @@
  */
 #include "request/exec/leader/leader_internal.h"
 
+#include "partition/key_locks.h"
 #include "request/exec/leader/commit_pops_with_push.h"
 #include "storage/kv/kv_checksum.h"
 #include "types/generic/value_dispatch.h"
 
-/* Returns true if a write of the key that is logged now will find no links to follow.  That holds if
- * the key has none, and no unapplied entry can give it any. */
+/* Returns true if a write of the key that is logged now will find no links to follow.  That holds
+ * if the key has none, and no unapplied entry can give it any.  A leader that knows the locks has
+ * applied its predecessors' entries. */
 static bool stays_unlinked(const struct shard *shard, const struct replica *replica,
                            uint32_t partition, struct slice key)
 {
-    bool is_new_leader = !shard->consensus->is_lone && replica->applied_term != replica->term;
-    if (is_new_leader || replica->last_linking > replica->applied ||
+    if (!locks_are_known(shard, replica) || replica->last_linking > replica->applied ||
         !group_owns(replica->group, partition) ||
         shard->damaged_count + shard->disputed_count > 0) {
         return false;
@@ -27,8 +28,8 @@ static bool stays_unlinked(const struct shard *shard, const struct replica *repl
             value_links(entry) != LINKS_FOLLOWED_BY_WRITES && seals_broken == broken);
 }
 
-/* Logs a write with COMMAND_LINKS as a command of one partition, if it needs no overlay and need not
- * wait.  Returns false if it has done nothing. */
+/* Logs a write with COMMAND_LINKS as a command of one partition, if it needs no overlay and need
+ * not wait.  Returns false if it has done nothing. */
 static bool try_unlinked(struct dispatch *dispatch, struct replica *replica,
                          struct request *request, enum outcome *out)
 {

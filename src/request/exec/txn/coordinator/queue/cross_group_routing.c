@@ -53,8 +53,8 @@ static bool crosses_groups(const struct request *request)
            (command_effect(command, request->argc, request->argv) & COMMAND_OTHER_KEYS) != 0;
 }
 
-/* Returns true if a script, a transaction or a command that follows links may use keys of other groups, which only running it can
- * tell. */
+/* Returns true if a script, a transaction or a command that follows links may use keys of other
+ * groups, which only running it can tell. */
 static bool may_cross_groups(const struct request *request)
 {
     return (request->command->flags & (COMMAND_SCRIPT | COMMAND_TRANSACTION | COMMAND_LINKS)) !=

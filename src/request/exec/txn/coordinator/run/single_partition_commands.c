@@ -39,7 +39,8 @@ static uint32_t partition_of(const struct shard *shard, const struct request *re
 }
 
 /* Returns true if the leader of the call's keys can run it as a plain command.  A blocking command
- * may be one if it is a client's own request, since it gets here only if it does not block.  If a write finds links to follow, its leader says so (txn_linked). */
+ * may be one if it is a client's own request, since it gets here only if it does not block.  If a
+ * write finds links to follow, its leader says so (txn_linked). */
 static bool call_fits(const struct shard *shard, const struct request *record,
                       const struct call *call)
 {

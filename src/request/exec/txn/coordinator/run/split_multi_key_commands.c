@@ -386,9 +386,9 @@ const struct remote_steps *splitting_steps(struct remote *remote, struct slice k
 
 /* ── links ───────────────────────────────────────────────────────────────────────────────────── */
 
-/* A run first goes on without an awaited reply, because most replies lead to no further remote call,
- * and all calls of the request then share a round.  Otherwise the next run's calls differ, and the
- * attempt restarts with plan.awaits_links. */
+/* A run first goes on without an awaited reply, because most replies lead to no further remote
+ * call, and all calls of the request then share a round.  Otherwise the next run's calls differ,
+ * and the attempt restarts with plan.awaits_links. */
 bool splitting_call(struct remote *remote, struct command_ctx *call, bool is_awaited)
 {
     struct workspace *workspace = (struct workspace *)remote;
