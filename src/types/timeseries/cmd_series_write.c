@@ -153,7 +153,7 @@ static void add_and_end(struct command_ctx *ctx, struct edit *edit, struct serie
     enum series_outcome outcome = series_add(&edit->series, sample, policy);
     edit->items.is_changed |= outcome == SERIES_APPENDED || outcome == SERIES_UPSERTED;
     struct buffer changes = { 0 };
-    series_compact_sample(&edit->series, sample, outcome, &changes);
+    edit->items.is_changed |= series_compact_sample(&edit->series, sample, outcome, &changes);
     edit_end_and_pass_on(ctx, edit, event, &changes);
     if (outcome == SERIES_TOO_OLD) {
         reply_error(ctx->reply, "ERR TSDB: Timestamp is older than retention");

@@ -127,15 +127,16 @@ static void append(struct series_rule *rule, struct series_sample sample, struct
     series_fold_add(fold, &sample.time, &sample.value, 1);
 }
 
-void series_compact_sample(const struct series *source, struct series_sample sample,
+bool series_compact_sample(const struct series *source, struct series_sample sample,
                            enum series_outcome outcome, struct buffer *changes)
 {
-    if ((outcome != SERIES_APPENDED && outcome != SERIES_UPSERTED) ||
+    if ((outcome != SERIES_APPENDED && outcome != SERIES_UPSERTED && outcome != SERIES_UNCHANGED) ||
         LIKELY(tree_count(&source->large->members) == 1)) {
-        return;
+        return false;
     }
     CLEANUP(buffer_free) struct buffer name = { 0 };
     struct series_rule rule;
+    bool is_stored = false;
     for (uint32_t i = 0; series_rule_at(source, i, &rule); i++) {
         if (outcome == SERIES_APPENDED) {
             append(&rule, sample, changes);
@@ -146,7 +147,9 @@ void series_compact_sample(const struct series *source, struct series_sample sam
             continue;
         }
         rule_store(source, &rule, &name);
+        is_stored = true;
     }
+    return is_stored;
 }
 
 void series_compaction_reopen(const struct series *source)

@@ -19,8 +19,9 @@ struct series_change {
     uint64_t argument;
 };
 
-/* Updates the rules after series_add has had this outcome. */
-void series_compact_sample(const struct series *source, struct series_sample sample,
+/* Updates the rules after series_add has had this outcome.  As in Redis, a duplicate has its bucket
+ * folded anew even if it changes nothing.  Returns true if a rule was stored. */
+bool series_compact_sample(const struct series *source, struct series_sample sample,
                            enum series_outcome outcome, struct buffer *changes);
 /* Returns false if a deletion that begins at `from` touches a bucket that retention has cut. */
 bool series_compaction_allows_deletion(const struct series *source, uint64_t from);

@@ -265,73 +265,73 @@ static void emit_change(struct emitter *out, const struct series *old, const str
 
 /* ── links ───────────────────────────────────────────────────────────────────────────────────── */
 
-static bool has_same_rule(struct series_links links, const struct series_rule *rule)
+/* Finds a rule with the same definition.  Rules are mostly asked for in their order, so a match at
+ * the front of `links` is taken from it. */
+static bool same_rule_find(struct series_links *links, const struct series_rule *rule,
+                           struct series_rule *out)
 {
-    struct series_rule other;
-    return series_links_find(links, rule->destination, &other) &&
-           other.duration == rule->duration && other.alignment == rule->alignment &&
-           other.fold.aggregator == rule->fold.aggregator;
+    struct series_links rest = *links;
+    if (series_links_next(&rest, out) && slice_equal(out->destination, rule->destination)) {
+        *links = rest;
+    } else if (!series_links_find(rest, rule->destination, out)) {
+        return false;
+    }
+    return out->duration == rule->duration && out->alignment == rule->alignment &&
+           out->fold.aggregator == rule->fold.aggregator;
 }
 
-/* Writes Redis's commands for the rules in `links` that `others` lacks.  A rule that has seen no
- * sample is created after the samples of the change, and any other before them. */
-static void emit_rules(struct emitter *out, const char *command, struct series_links links,
-                       struct series_links others, bool is_before)
+/* Writes the commands that turn Redis's rules from `old` into `new`.  A rule is created with its
+ * first sample, because its destination may come later in the commit that creates both. */
+static void emit_rules(struct emitter *out, struct series_links old, struct series_links new)
 {
-    bool is_creation = strcmp(command, "TS.CREATERULE") == 0;
-    for (struct series_rule rule; series_links_next(&links, &rule);) {
-        struct series_links rest = others;
-        struct series_rule next;
-        if (series_links_next(&rest, &next) && slice_equal(next.destination, rule.destination) &&
-            has_same_rule(others, &rule)) {
-            /* The rules are mostly the same and in the same order, so no search is needed. */
-            others = rest;
-        } else if (!has_same_rule(others, &rule) &&
-                   (!is_creation || is_before == (rule.open != SERIES_NO_BUCKET))) {
-            emit_command(out, command);
+    struct series_rule rule, other;
+    for (struct series_links each = old, others = new; series_links_next(&each, &rule);) {
+        if (!same_rule_find(&others, &rule, &other)) {
+            emit_command(out, "TS.DELETERULE");
             emit_word(out, rule.destination);
-            if (is_creation) {
-                emit_text(out, "AGGREGATION");
-                emit_text(out, series_aggregator_name(rule.fold.aggregator));
-                emit_number(out, (int64_t)rule.duration);
-                emit_number(out, (int64_t)rule.alignment);
-            }
         }
     }
+    while (series_links_next(&new, &rule)) {
+        bool was_used = same_rule_find(&old, &rule, &other) && other.open != SERIES_NO_BUCKET;
+        if (!was_used && rule.open != SERIES_NO_BUCKET) {
+            emit_command(out, "TS.CREATERULE");
+            emit_word(out, rule.destination);
+            emit_text(out, "AGGREGATION");
+            emit_text(out, series_aggregator_name(rule.fold.aggregator));
+            emit_number(out, (int64_t)rule.duration);
+            emit_number(out, (int64_t)rule.alignment);
+        }
+    }
+    emit_close(out);
 }
 
-/* Sets the receiver's links to `links`.  The last argument is what a Redis replica gets instead:
- * its share of the commands that turn the rules of `old` into those of `new`. */
-static void emit_links(struct emitter *out, struct slice links, struct series_links old,
-                       struct series_links new, bool is_before)
+static void emit_links(struct emitter *out, struct slice links)
 {
-    CLEANUP(buffer_free) struct buffer commands = { 0 };
-    struct emitter redis = { &commands, .size_max = SIZE_MAX, .key = out->key };
-    if (is_before) {
-        emit_rules(&redis, "TS.DELETERULE", old, new, is_before);
-    }
-    emit_rules(&redis, "TS.CREATERULE", new, old, is_before);
-    emit_close(&redis);
     emit_command(out, "TS._STEP");
     emit_text(out, "LINKS");
     emit_word(out, links);
-    emit_word(out, buffer_slice(&commands));
 }
 
 static void emit_linked_change(struct emitter *out, const struct series *old,
                                const struct series *new, struct slice links)
 {
     CLEANUP(buffer_free) struct buffer old_links = { 0 };
+    CLEANUP(buffer_free) struct buffer for_redis = { 0 };
     series_links_get(old, &old_links);
-    struct series_links was = series_links_of(buffer_slice(&old_links)),
-                        now = series_links_of(links);
+    struct series_links was = series_links_of(buffer_slice(&old_links));
+    struct series_links now = series_links_of(links);
     bool has_rules = was.rules.size > 0 || now.rules.size > 0;
     if (has_rules) {
-        emit_links(out, SERIES_NO_LINKS, was, now, /* is_before= */ true);
+        emit_rules(&(struct emitter){ &for_redis, .size_max = SIZE_MAX, .key = out->key }, was,
+                   now);
+        emit_links(out, SERIES_NO_LINKS);
+    }
+    if (for_redis.size > 0) {
+        emit_word(out, buffer_slice(&for_redis));
     }
     emit_change(out, old, new);
     if (has_rules || !slice_equal(buffer_slice(&old_links), links)) {
-        emit_links(out, links, was, now, /* is_before= */ false);
+        emit_links(out, links);
     }
 }
 
@@ -340,17 +340,20 @@ bool series_emit(const struct items *before, const struct items *after, struct e
     struct series new = series_of(after->large);
     CLEANUP(buffer_free) struct buffer links = { 0 };
     series_links_get(&new, &links);
+    bool has_links = !slice_equal(buffer_slice(&links), SERIES_NO_LINKS);
     if (before == NULL) {
-        struct series_links now = series_links_of(buffer_slice(&links));
         emit_whole(out, &new);
-        /* A series with samples may be a copy, whose rules are not in force. */
-        struct series_links known = series_is_empty(&new) ? series_links_of(slice_from("")) : now;
-        if (now.has_source || now.rules.size > 0) {
-            emit_links(out, buffer_slice(&links), known, now, /* is_before= */ false);
+        if (has_links) {
+            emit_links(out, buffer_slice(&links));
         }
-    } else if (out->is_edit) {
-        struct series old = series_of(before->large);
+        return true;
+    }
+    /* An end of a rule is changed even if it was logged whole, since DEL would end Redis's rule. */
+    struct series old = series_of(before->large);
+    bool is_change =
+        out->is_edit || (has_links && old.settings.is_uncompressed == new.settings.is_uncompressed);
+    if (is_change) {
         emit_linked_change(out, &old, &new, buffer_slice(&links));
     }
-    return before == NULL || out->is_edit;
+    return is_change;
 }

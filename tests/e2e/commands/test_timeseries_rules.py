@@ -129,6 +129,15 @@ class OneNode(Case):
             self.client.pipeline([("RESTORE", "a", 0, dump, "REPLACE"), ("TS.ADD", "a", at, 1)])
             self.says("TS.RANGE b - +", [[0, b"5"]])
 
+    def test_a_bucket_logs_little(self) -> None:
+        rng = random.Random(1)
+        self.says(RULE + "PING", b"PONG")
+        self.call("TS.MADD", *(x for at in range(50000) for x in ("a", at, rng.random())))
+        before = info(SERVER, "aof_current_size")
+        for at in range(50000, 53000, 10):
+            self.call("TS.ADD", "a", at, rng.random())
+        self.assertLess(info(SERVER, "aof_current_size") - before, 700 * 300)
+
     def test_events_watch_and_tracking_see_the_destination(self) -> None:
         self.call("CONFIG", "SET", "notify-keyspace-events", "Kd")
         self.addCleanup(self.call, "CONFIG", "SET", "notify-keyspace-events", "")
@@ -166,6 +175,39 @@ class Groups(Case):
     def test_random_writes(self) -> None:
         for seed in SEEDS:
             self.random_writes(self.clients, seed, 30)
+
+    def test_no_bucket_is_lost_with_a_node(self) -> None:
+        """The node dies amid a pipeline.  Whatever came of that, buckets and samples agree."""
+        sources = [f"k{n}" for n in range(8)]
+        for key in sources:
+            self.client.pipeline(create(key, {key + ":slow": ("count", 3, 0)}))
+        writes = [("TS.ADD", key, at, 1) for at in range(200) for key in sources]
+        self.client.send(b"".join(wire.encode(*words) for words in writes))
+        replies = [self.client.reply() for _ in range(100)]
+        self.nodes[1].kill()
+        replies += [self.client.reply() for _ in writes[100:]]
+        for key in sources:
+            times = [at for at, _ in self.call("TS.RANGE", key, "-", "+")]
+            self.assertLessEqual({reply for words, reply in zip(writes, replies)
+                                  if words[1] == key and isinstance(reply, int)}, set(times))
+            self.is_close(self.call("TS.RANGE", key + ":slow", "-", "+", "LATEST"),
+                          buckets([(at, 1) for at in times], ["count"], 3, 0, False), key)
+
+    def test_a_standby_goes_on_with_the_open_buckets(self) -> None:
+        standby = self.enterContext(harness.Server(*OPTIONS))
+        copy = self.enterContext(wire.Client(standby.port))
+        keys = self.random_writes(self.clients, 1, 5)
+        process = self.enterContext(subprocess.Popen(
+            [harness.MINIDB_CLI, "-p", str(standby.port), "import", "--follow",
+             f"127.0.0.1:{self.nodes[0].port}"], stdout=subprocess.DEVNULL,
+            env={**os.environ, "XDG_STATE_HOME": standby.directory}))
+        self.addCleanup(process.kill)
+        for seed in 2, 3:
+            self.call("SET", "mark", seed)
+            harness.await_true("all has come", lambda: copy.call("GET", "mark") == b"%d" % seed)
+            for key in keys:
+                self.assertEqual(copy.call("DUMP", key), self.call("DUMP", key), key)
+            keys += self.random_writes(self.clients, seed, 15 * (3 - seed))
 
     def test_long_series_stay_where_they_are(self) -> None:
         def traffic() -> int:

@@ -403,6 +403,8 @@ static void step_finish(const struct round *round, struct step *step)
 {
     const struct plan *plan = &round->life->plan;
     step->command = step->command != NULL ? step->command : command_resolve(step->argc, step->argv);
+    bool has_links = command_follows_links(step->command, step->argc, step->argv);
+    step->links = has_links ? (uint32_t)((UINT64_C(1) << plan->names_count) - 1) : 0;
     for (struct key_walk walk = { 0 };
          command_key_next(step->command, step->argc, step->argv, &walk);) {
         for (uint32_t i = 0; i < plan->names_count; i++) {

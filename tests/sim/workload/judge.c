@@ -312,7 +312,7 @@ static bool round_has(const struct round *round, const char *commands, uint32_t 
 static bool is_plain_command(const struct query *query)
 {
     const struct step *step = &query->steps[0];
-    return query->form <= FORM_NUMBERED && step->names != 0 &&
+    return query->form <= FORM_NUMBERED && step->names != 0 && step->links == 0 &&
            (step->command->flags & (COMMAND_KEYSPACE | COMMAND_OTHER_KEYS)) == 0 &&
            !step_is_among(step, " move copy sort sort_ro ");
 }
@@ -347,7 +347,7 @@ static bool has_hidden_keys(const struct query *query)
         bool is_unnamed = (effect & (COMMAND_KEYSPACE | COMMAND_OTHER_KEYS)) != 0 ||
                           step_is_among(step, " move copy sort sort_ro ");
         if (query_is_script(query) ? is_unnamed || (step->names & ~query->declared) != 0
-                                   : step_is_among(step, " sort sort_ro ")) {
+                                   : step->links != 0 || step_is_among(step, " sort sort_ro ")) {
             return true;
         }
     }

@@ -198,7 +198,8 @@ static void reply_is(struct model *model, const char *resp)
 static void run(struct model *model, const struct step *step, enum protocol protocol, uint32_t argc,
                 const struct slice *argv)
 {
-    uint32_t read = step_is_among(step, " sort sort_ro ") ? UINT32_MAX : step->names;
+    uint32_t used = step->names | step->links;
+    uint32_t read = step_is_among(step, " sort sort_ro ") ? UINT32_MAX : used;
     struct command_stats_delta stats = { 0 };
     struct reply reply;
     struct command_ctx ctx = {
@@ -221,7 +222,7 @@ static void run(struct model *model, const struct step *step, enum protocol prot
         ctx.command->run(&ctx);
     }
     reply_end(&reply);
-    versions_note(model, step->names);
+    versions_note(model, used);
     reply_take(model);
 }
 

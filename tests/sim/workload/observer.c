@@ -178,6 +178,7 @@ static void audit_details(struct round *round, const struct value *type, const c
         step_make(round, audit_add(round), "cms.info %s", key);
     } else if (value_is(type, "TSDB-TYPE")) {
         step_make(round, audit_add(round), "ts.info %s", key);
+        step_make(round, audit_add(round), "dump %s", key);
     } else if (value_is(type, "TopK-TYPE")) {
         step_make(round, audit_add(round), "topk.count %s 0 1 2 a", key);
     } else if (value_is(type, "TDIS-TYPE")) {
@@ -211,7 +212,8 @@ static void audit_database(struct round *round, uint32_t database, uint64_t *has
     audit_ask(round, second);
     for (uint32_t i = first; i < audit->count; i++) {
         const struct step *step = &audit->steps[i];
-        if (step->names != 0 && !step_is(step, "xinfo|stream")) { /* groups invalidate nothing */
+        /* A stream's groups invalidate nothing, and nor does the other end of a series' rule. */
+        if (step->names != 0 && !step_is_among(step, " xinfo|stream ts.info ")) {
             hashes[__builtin_ctz(step->names)] +=
                 (2 * database + 1) * value_hash_unordered(&step->reply, 1);
         }

@@ -125,6 +125,7 @@ struct step { /* one call of a command */
     struct slice *argv;
     uint32_t serial;
     uint32_t names; /* a set: its keys */
+    uint32_t links; /* the names that it may reach by a compaction rule */
     struct value reply;
 };
 
