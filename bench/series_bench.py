@@ -78,6 +78,18 @@ def ranges(nodes: list[Server], key: str) -> None:
              for _ in range(SLICES if words else 1)], "ms")
 
 
+def by_labels(nodes: list[Server]) -> None:
+    """Gives the series of `adds` labels, and asks for ten samples of each."""
+    for node in nodes:
+        cpu_of(node, [b"".join(encode(["TS.ALTER", "ts:%03d" % n, "LABELS", "kind", "raw",
+                                       "floor", n % 10]) for n in range(1000))])
+    for words in ((), ("GROUPBY", "floor", "REDUCE", "max")):
+        requests = [encode(["TS.MRANGE", START_MS, START_MS + 9999, "FILTER", "kind=raw", *words])]
+        say(" ".join(["TS.MRANGE", *words, "over 1,000 series, CPU time"]),
+            [(10 * cpu_of(nodes[0], 100 * requests), 10 * cpu_of(nodes[1], 100 * requests))
+             for _ in range(SLICES)], "ms")
+
+
 def pause(node: Server, key: str) -> None:
     longest = 0.0
     with node.connect() as other, ThreadPoolExecutor(1) as pool:
@@ -100,6 +112,8 @@ def measure(samples: int) -> None:
         try:
             for has_rules in False, True:
                 adds(nodes, samples // 5, has_rules)
+            adds(nodes, samples // 5)
+            by_labels(nodes)
             for key in VALUES:
                 fill(nodes, key, samples)
             for key in "a constant", "two decimal places":

@@ -571,6 +571,7 @@ enum {
     SERIES_RULES_MAX = 1024,             /* of one source: each sample visits them all */
     SERIES_EMPTY_BUCKETS_MAX = 1 << 22,  /* of one range: two samples can span 2^63 */
     SERIES_SHOWN_CHUNKS_MAX = 4096,      /* by TS.INFO DEBUG: some milliseconds */
+    SERIES_FILTER_VALUES_MAX = 1 << 15,  /* of one query, and its conditions: sorted at once */
 };
 
 /* Bloom filters.  Commands meet these when they run from the log, so they are part of its format. */

@@ -72,6 +72,9 @@ void query_call_write(const struct query_call *call, uint32_t count, struct buff
         buffer_append_varint(out, call->cursor.deletes);
         buffer_append_sized(out, call->cursor.user);
     }
+    if (round_is_of_series(call->kind)) {
+        buffer_append_varint(out, call->database);
+    }
     query_partitions_write(&call->partitions, count, out);
 }
 
@@ -104,6 +107,9 @@ bool query_call_read(struct slice bytes, uint32_t count, struct command_args *ar
         out->cursor.rows = wire_below(&wire, SEARCH_RESULTS_MAX + 1);
         out->cursor.deletes = wire_below(&wire, 2) != 0;
         out->cursor.user = wire_text(&wire);
+    }
+    if (round_is_of_series(out->kind)) {
+        out->database = wire_below(&wire, DATABASES_MAX);
     }
     return query_partitions_read(wire.left, count, &out->partitions);
 }

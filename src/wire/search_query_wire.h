@@ -32,6 +32,8 @@ enum round_kind {
     /* The node is asked to run an FT.CURSOR command.  This is sent only if the cluster version has
      * FEATURE_CURSORS. */
     ROUND_CURSOR,
+    /* The rounds from here on belong to queries by labels, and need FEATURE_TIME_SERIES. */
+    ROUND_SERIES,
     ROUND_KINDS,
 };
 
@@ -89,7 +91,14 @@ struct query_call {
     uint8_t version;
     /* The cursor arguments, used only with ROUND_CURSOR. */
     struct cursor_call cursor;
+    /* The database of a query by labels, which uses no definition. */
+    uint32_t database;
 };
+
+static inline bool round_is_of_series(enum round_kind kind)
+{
+    return kind >= ROUND_SERIES;
+}
 
 /* These encode and decode a search request and a set of partitions.  `count` is the cluster's
  * number of partitions.  The readers accept untrusted bytes. */

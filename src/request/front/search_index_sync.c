@@ -10,6 +10,7 @@
 #include "config/config.h"
 #include "io/log.h"
 #include "partition/memory/evict.h"
+#include "request/exec/query/queries.h"
 #include "request/front/front_internal.h"
 #include "request/route/attach_script_code.h"
 #include "search/local_indexes.h"
@@ -44,6 +45,8 @@ struct index_sync {
     /* True if an index build has stopped for lack of memory, and that has been logged. */
     bool is_stopped;
     uint64_t look_ms, fetched_ms, retry_ms;
+    /* The memory of the index of labels at the last look. */
+    uint64_t labels_bytes;
 };
 
 /* ── definitions ─────────────────────────────────────────────────────────────────────────────── */
@@ -182,10 +185,22 @@ static void stop_log(struct index_sync *sync)
     }
 }
 
+static void note_memory(const struct index_sync *sync)
+{
+    budget_note_indexes(&sync->dispatch->evict->budget, sync->labels_bytes +
+                                                            indexes_bytes(sync->indexes) -
+                                                            indexes_garbage_bytes(sync->indexes));
+}
+
 COLD static void look(struct index_sync *sync)
 {
     const struct shard *shard = sync->dispatch->shard;
+    uint64_t labels_bytes = queries_tidy_labels(sync->dispatch->front->queries);
     sync->look_ms = shard->timer_ms + LOOK_MS;
+    if (labels_bytes != sync->labels_bytes) {
+        sync->labels_bytes = labels_bytes;
+        note_memory(sync);
+    }
     if (!feature_is_on(shard->keyspace.cluster_version, FEATURE_SEARCH)) {
         return;
     }
@@ -225,8 +240,7 @@ static __attribute__((noinline)) void step(struct index_sync *sync)
         server_wake_all(dispatch->server);
     }
     dispatch->front->are_indexes_congested = indexes_are_congested(sync->indexes);
-    budget_note_indexes(&dispatch->evict->budget,
-                        indexes_bytes(sync->indexes) - indexes_garbage_bytes(sync->indexes));
+    note_memory(sync);
 }
 
 void index_sync_step(struct index_sync *sync)

@@ -55,6 +55,8 @@ struct search_task {
     /* The argument index of the next command of an EXEC, or of the next index name that FT.ALIAS*
      * has to check. */
     uint32_t at;
+    /* The database that is selected at that command of an EXEC. */
+    uint32_t database;
 
     /* True for an EXEC that commits its other commands first, and runs its searches afterwards. */
     bool commits_first;
@@ -118,6 +120,7 @@ static void task_begin(struct dispatch *dispatch, struct request *request, bool 
         .dispatch = dispatch,
         .request = request_copy(request),
         .at = 1,
+        .database = request_database(request),
         .commits_first = commits_first,
     };
     words_begin(&task->calls, &task->arena, "exec");
@@ -178,6 +181,18 @@ static void add_call(struct search_task *task, const struct call *call)
     }
 }
 
+static void search_begin(struct search_task *task, const struct call *call)
+{
+    struct request search = step_of(task, call->argc, call->argv);
+    search.in_database = task->database + 1;
+    queries_add(task->dispatch->front->queries, &search);
+}
+
+static void follow_select(struct search_task *task, const struct call *call)
+{
+    (void)database_selected(call, task->dispatch->shard->keyspace.databases, &task->database);
+}
+
 static void exec_step(struct search_task *task)
 {
     const struct request *exec = task->request;
@@ -188,10 +203,10 @@ static void exec_step(struct search_task *task)
     for (struct call call; task->calls.bytes <= VALUE_BYTES_MAX &&
                            calls_next(exec->argc, exec->argv, &task->at, &call);) {
         if (is_search(&call)) {
-            struct request search = step_of(task, call.argc, call.argv);
-            queries_add(task->dispatch->front->queries, &search);
+            search_begin(task, &call);
             return;
         }
+        follow_select(task, &call);
         add_call(task, &call);
     }
     if (task->calls.bytes > VALUE_BYTES_MAX) {
@@ -249,10 +264,10 @@ static void search_after_commit(struct search_task *task)
         struct slice reply =
             take_bytes(&task->unused, is_condition(&call) ? 0 : reply_value_size(task->unused));
         if (is_search(&call) && task->searched_bytes <= VALUE_BYTES_MAX) {
-            struct request search = step_of(task, call.argc, call.argv);
-            queries_add(task->dispatch->front->queries, &search);
+            search_begin(task, &call);
             return;
         }
+        follow_select(task, &call);
         buffer_append_slice(&task->replies,
                             is_search(&call)
                                 ? slice_from("-ERR the transaction's searches return too much; "
@@ -522,8 +537,7 @@ static bool needs_check(const struct dispatch *dispatch, struct conn *conn, cons
 
 static bool is_in_database_0(const struct request *request)
 {
-    return (request->in_database != 0 ? request->in_database - 1 : conn_database(request->conn)) ==
-           0;
+    return request_database(request) == 0;
 }
 
 /* Rejects an FT.CREATE outside database 0, or on key prefixes that the user may not read, and
@@ -562,6 +576,8 @@ static bool creates_known_index(const struct dispatch *dispatch, const struct re
 /* Summarises whether the commands of a request search, need ACL checks of indexes, or write. */
 struct needs {
     bool searches, checks;
+    /* True if it searches an index of `FT.`, and not only labels. */
+    bool uses_indexes;
     /* True if some command changes keys or a search cursor. */
     bool changes;
     bool writes_after_search;
@@ -574,12 +590,14 @@ static void needs_add(struct needs *needs, const struct call *call)
     needs->changes |= writes || call->command->id == COMMAND_ID_ft_cursor;
     needs->writes_after_search |= writes && needs->searches;
     needs->searches |= is_search(call);
+    needs->uses_indexes |= call->command->run == ft_query_command;
 }
 
 /* Returns the error that keeps a request with searches or index checks from running, or NULL. */
 static const char *search_refusal_of(const struct request *request, struct needs needs)
 {
-    if (!is_in_database_0(request) && request->command->run != ft_dump_command) {
+    if ((needs.uses_indexes || needs.checks) && !is_in_database_0(request) &&
+        request->command->run != ft_dump_command) {
         return "ERR search indexes exist only in database 0";
     }
     if (request->command->id != COMMAND_ID_exec) {
@@ -616,10 +634,9 @@ bool search_takes_any(struct dispatch *dispatch, struct request *request)
         request_reject(dispatch, request, "ERR syntax error");
         return true;
     }
-    struct needs needs = {
-        .searches = index_drop_deletes(request->command, request->argc, request->argv) ||
-                    creates_known_index(dispatch, request),
-    };
+    bool has_steps = index_drop_deletes(request->command, request->argc, request->argv) ||
+                     creates_known_index(dispatch, request);
+    struct needs needs = { .searches = has_steps, .uses_indexes = has_steps };
     struct call call;
     for (uint32_t at = 0; request->conn != NULL && request_call_next(request, &at, &call);) {
         if (call.command != NULL && call.command->id == COMMAND_ID_ft_create &&

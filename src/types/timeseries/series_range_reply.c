@@ -66,7 +66,7 @@ static bool range_count(struct range *range, uint64_t work)
     for (uint64_t begun = scan->work; scan->work - begun < work;) {
         enum series_step step = series_scan_next(scan, &row);
         if (step == SERIES_TOO_SPARSE) {
-            range->error = "ERR TSDB: too many empty buckets; use COUNT, or longer buckets";
+            range->error = SERIES_TOO_SPARSE_ERROR;
         } else if (scan->rows > range->rows_max) {
             range->error = "ERR values exceed maximum allowed size of a reply";
         }

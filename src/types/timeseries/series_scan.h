@@ -26,6 +26,7 @@ enum series_step {
     /* The result has more than SERIES_EMPTY_BUCKETS_MAX empty buckets. */
     SERIES_TOO_SPARSE,
 };
+#define SERIES_TOO_SPARSE_ERROR "ERR TSDB: too many empty buckets; use COUNT, or longer buckets"
 
 /* A sample that is not NaN, or none. */
 struct series_neighbour {

@@ -299,6 +299,9 @@ static enum part_status pass_barrier(struct query_part *part, struct index_parti
     if (is_torn(part)) {
         return fail(part, standby_loading);
     }
+    if (round_is_of_series(part->call->kind)) {
+        return PART_WORKING;
+    }
     if (is_outdated(part)) {
         return PART_OUTDATED;
     }
@@ -323,7 +326,11 @@ static enum part_status work(struct query_part *part, struct index_partitions *r
     if (is_torn(part)) {
         return fail(part, standby_loading);
     }
-    if (part->job.state == JOB_IDLE) {
+    bool is_of_series = round_is_of_series(part->call->kind);
+    if (part->job.state == JOB_IDLE && is_of_series) {
+        query_job_start(&part->queries->jobs, &part->job, queries_bytes_max(part->queries),
+                        series_part_run);
+    } else if (part->job.state == JOB_IDLE) {
         enum index_state state = state_of(part, refused);
         if (state != INDEX_READY) {
             return by_state[state];
@@ -331,14 +338,14 @@ static enum part_status work(struct query_part *part, struct index_partitions *r
         query_job_start(&part->queries->jobs, &part->job, queries_bytes_max(part->queries),
                         run_part);
         part->resets = part->job.state != JOB_DONE ? resets_of(part) : 0;
-    } else if (part->job.state == JOB_DONE && resets_of(part) != part->resets) {
+    } else if (part->job.state == JOB_DONE && !is_of_series && resets_of(part) != part->resets) {
         return PART_UNAVAILABLE;
     }
     if (part->job.state != JOB_DONE) {
         return PART_WORKING;
     }
     query_job_cancel(&part->job);
-    if (part->outcome == PART_BUILDING) {
+    if (part->outcome >= PART_UNAVAILABLE) {
         *refused = part->call->partitions;
     }
     return queries_may_hold(part->queries, part->answer.size) ? part->outcome

@@ -9,6 +9,7 @@
 #include "base/wire_reader.h"
 #include "io/log.h"
 #include "request/exec/forward/poison_requests.h"
+#include "types/timeseries/label_index.h"
 
 enum {
     POLL_MS = 2,
@@ -51,6 +52,7 @@ void queries_free(struct queries *queries)
     serve_drop_all(queries);
     ASSERT(queries->held_bytes == 0 && queries->request_bytes == 0);
     cursors_deinit(&queries->cursors);
+    label_index_free(queries->labels);
     query_jobs_deinit(&queries->jobs);
     mem_free(queries);
 }
@@ -97,6 +99,15 @@ uint64_t queries_held_bytes(const struct queries *queries)
     return queries != NULL ? queries->held_bytes + queries->request_bytes + queries->cursors.bytes +
                                  query_jobs_bytes(&queries->jobs)
                            : 0;
+}
+
+uint64_t queries_tidy_labels(struct queries *queries)
+{
+    if (LIKELY(queries == NULL || queries->labels == NULL)) {
+        return 0;
+    }
+    (void)label_index_reclaim(queries->labels);
+    return label_index_bytes(queries->labels);
 }
 
 bool queries_have_room(const struct queries *queries, const struct conn *conn)

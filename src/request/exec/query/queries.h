@@ -12,6 +12,9 @@
  * compares that with the catalog after its read barrier, and the query starts over if they differ.
  * So no copy of a definition needs a lease.
  *
+ * A query of time series by their labels, such as TS.MRANGE, takes the same way without a
+ * definition.
+ *
  *   queries.c              the loop, and incoming frames
  *   query.c                the coordinator's rounds
  *   scatter_gather.c       one round: replicas and retries
@@ -22,6 +25,8 @@
  *   job_scheduler.c        time slices and fairness
  *   index_info.c           FT.INFO
  *   aggregate_cursors.c    results that are read in pages
+ *   series_coordinator.c   a query by labels at the client's node
+ *   series_subquery.c      one node's answer to it
  *
  * Read next: request/front/search_requests.c (transactions, DD), wire/search_query_wire.h,
  * search/local_indexes.h.
@@ -38,9 +43,20 @@ struct queries *queries_new(struct dispatch *dispatch);
 /* Frees the module without replying to the queries in progress. */
 void queries_free(struct queries *queries);
 
+static inline bool queries_are_by_labels(const struct command *command)
+{
+    return command->run == ts_query_command;
+}
+
 static inline bool queries_are_for(const struct command *command)
 {
-    return command->run == ft_query_command;
+    return command->run == ft_query_command || queries_are_by_labels(command);
+}
+
+/* Returns the database in which a client's request runs. */
+static inline uint32_t request_database(const struct request *request)
+{
+    return request->in_database != 0 ? request->in_database - 1 : conn_database(request->conn);
 }
 
 /* Starts a client's search request, which must have a reply target, and answers it now or later.
@@ -70,3 +86,5 @@ uint64_t queries_deadline_ms(const struct queries *queries);
 /* Returns the memory that queries and cursors hold.  It counts towards the limit for clients'
  * memory. */
 uint64_t queries_held_bytes(const struct queries *queries);
+/* Returns the memory of the index of labels, after freeing a part of what it no longer needs. */
+uint64_t queries_tidy_labels(struct queries *queries);

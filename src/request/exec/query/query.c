@@ -9,6 +9,8 @@
  *   HITS, INFO or KEYS
  *   CURSOR               after HITS with WITHCURSOR, and after the CHECK of FT.CURSOR
  *
+ * A query by labels has other rounds (series_coordinator.c).
+ *
  * A query may wait for `request-timeout` in total.  Time in which all of its parts are working does
  * not count.
  */
@@ -23,6 +25,7 @@
 #include "services/acl/acl.h"
 #include "services/host/host.h"
 #include "services/search/index_catalog.h"
+#include "types/timeseries/label_query.h"
 
 /* After this many refusals every replica has been asked, so the reason for refusing is taken to be
  * lasting. */
@@ -41,11 +44,14 @@ struct query {
     /* The parsed request, owned by the query.  It is NULL unless the command returns search
      * hits. */
     struct search_request *parsed;
+    /* The parsed request of a query by labels, owned by the query, or else NULL. */
+    struct label_query *by_labels;
     /* The error from parsing the request. */
     struct search_error error;
     /* The cluster version at the time when the request was parsed. */
     uint8_t version;
     bool is_denied;
+    uint32_t database;
     struct buffer statistics;
     struct scatter scatter;
     struct query_job merge;
@@ -70,8 +76,8 @@ static bool is_of_cursor(const struct request *request)
 
 static bool wants_hits(const struct request *request)
 {
-    return queries_are_for(request->command) && request->command->id != COMMAND_ID_ft_info &&
-           !is_of_cursor(request);
+    return request->command->run == ft_query_command &&
+           request->command->id != COMMAND_ID_ft_info && !is_of_cursor(request);
 }
 
 static bool opens_cursor(const struct query *query)
@@ -108,6 +114,10 @@ static void query_free(struct query *query)
     buffer_free(&query->merged);
     buffer_free(&query->rows.bytes);
     buffer_free(&query->user);
+    if (query->by_labels != NULL) {
+        label_query_free(query->by_labels);
+        mem_free(query->by_labels);
+    }
     request_free(query->request);
     mem_free(query);
 }
@@ -249,7 +259,11 @@ static void run_merge(struct query_job *job)
     } else {
         reply_begin_kept(&reply, &query->merged);
     }
-    if (query->scatter.call.kind == ROUND_HITS) {
+    if (query->by_labels != NULL) {
+        CLEANUP(buffer_free) struct buffer partials = { 0 };
+        (void)list_partials(query, &partials);
+        series_merge(query->queries, query->request, query->by_labels, &partials, job, &reply);
+    } else if (query->scatter.call.kind == ROUND_HITS) {
         merge_hits(query, &reply);
     } else if (query->scatter.call.kind == ROUND_CURSOR) {
         merge_page(query, &reply);
@@ -293,9 +307,11 @@ static void begin_round(struct query *query, enum round_kind kind)
         .request = query->parsed,
         .call = { .kind = kind,
                   .statistics = buffer_slice(&query->statistics),
-                  .argc = query->parsed != NULL ? query->request->argc : 2,
+                  .argc =
+                      query->parsed != NULL || query->by_labels != NULL ? query->request->argc : 2,
                   .argv = words_of(query->request),
-                  .version = query->version },
+                  .version = query->version,
+                  .database = query->database },
         .took_ns = scatter->took_ns,
     };
     if (index != NULL) {
@@ -381,6 +397,26 @@ static void start_over(struct query *query, struct local_index *index)
                        : request->command->id == COMMAND_ID_ft_info ? ROUND_INFO
                        : deletes                                    ? ROUND_KEYS
                                                                     : ROUND_CHECK);
+}
+
+/* Starts a query by labels.  Returns true if it is invalid, and has been answered. */
+static bool start_by_labels(struct query *query)
+{
+    struct request *request = query->request;
+    query->version = query->queries->shard->keyspace.cluster_version;
+    query->by_labels = mem_alloc(sizeof(*query->by_labels));
+    const char *error = label_query_read(request->argc, request->argv, query->by_labels);
+    if (error != NULL) {
+        return error == series_bad_arity
+                   ? fail(query, "ERR wrong number of arguments for '%s' command",
+                          request->command->name)
+                   : fail(query, "%s", error);
+    }
+    charge(query, sizeof(*query) + sizeof(*query->by_labels) + request->wire_bytes +
+                      (request->argc + query->by_labels->filter.values_capacity) *
+                          sizeof(struct label_condition));
+    begin_round(query, ROUND_SERIES);
+    return false;
 }
 
 static bool fails_for_room(struct query *query)
@@ -539,7 +575,7 @@ static bool end_merge(struct query *query)
 
 static bool end_round(struct query *query)
 {
-    if (query->index == NULL) {
+    if (query->index == NULL && query->by_labels == NULL) {
         return fail(query, "%s", queries_malformed);
     }
     if (query->is_denied) {
@@ -603,6 +639,9 @@ static bool query_step(struct query *query)
     if (status == PART_FAILED) {
         return fail(query, "%.*s", (int)min_u64(said.size, 256), said.size > 0 ? said.data : "");
     }
+    if (status == PART_OUTDATED && query->by_labels != NULL) {
+        return fail(query, "%s", queries_malformed);
+    }
     if (status == PART_OUTDATED && take_definition(query, said)) {
         return true;
     }
@@ -634,12 +673,16 @@ void queries_add(struct queries *queries, const struct request *request)
     query->queries = queries;
     query->request = request_copy(request);
     query->cursor = cursor;
+    query->database = request_database(request);
     query->began_ms = query->stepped_ms = shard->timer_ms;
     list_push(&queries->all, &query->in_all);
     queries->count++;
     conn_info(request->conn)->order.queries++;
-    start_over(query, indexes_find(shard->keyspace.indexes, words_of(request)[1]));
-    if (fails_for_room(query) || query_step(query)) {
+    bool is_by_labels = queries_are_by_labels(request->command);
+    if (!is_by_labels) {
+        start_over(query, indexes_find(shard->keyspace.indexes, words_of(request)[1]));
+    }
+    if ((is_by_labels && start_by_labels(query)) || fails_for_room(query) || query_step(query)) {
         query_free(query);
     }
 }

@@ -19,6 +19,8 @@ struct queries {
     struct shard *shard;
     struct query_jobs jobs;
     struct cursors cursors;
+    /* The owned index of the labels of time series, or NULL until a query has needed it. */
+    struct label_index *labels;
     /* The list of the queries that this node coordinates (struct query). */
     struct list all;
     /* The list of subqueries for which another node has yet to answer, or awaits the
@@ -133,6 +135,17 @@ struct index_partitions unbuilt_others(const struct query_part *part,
  * answer, does not. */
 uint64_t unbuilt_count(struct query_part *part, const struct index_partitions *unbuilt);
 void unbuilt_list(struct query_part *part, const struct index_partitions *unbuilt);
+
+/* ── series_subquery.c and series_coordinator.c ──────────────────────────────────────────────── */
+
+struct label_query;
+
+/* Runs the job of a struct query_part that belongs to a query by labels. */
+void series_part_run(struct query_job *running);
+/* Writes the reply from within `job`.  `partials` has a struct slice for each node's answer. */
+void series_merge(const struct queries *queries, const struct request *request,
+                  const struct label_query *query, const struct buffer *partials,
+                  struct query_job *job, struct reply *reply);
 
 /* ── index_info.c ────────────────────────────────────────────────────────────────────────────── */
 

@@ -1,0 +1,181 @@
+/*
+ * series_subquery.c — a node's part of a query by labels.  Its job completes the index of each
+ * partition, finds the matching time series, and computes their rows, so only those travel.
+ */
+#include "request/exec/query/query_internal.h"
+
+#include "base/memory_checksum.h"
+#include "partition/memory/evict.h"
+#include "storage/kv/kv_entry.h"
+#include "storage/snapshot/cold_value_reads.h"
+#include "types/timeseries/label_index.h"
+#include "types/timeseries/label_result.h"
+
+/* As for search indexes, a build may exceed maxmemory by this share. */
+enum { OVERDRAFT_SHARE = 8 };
+
+struct series_job {
+    struct query_part *part;
+    struct label_index *index;
+    const struct keyspace *keyspace;
+    struct label_query query;
+    uint32_t partition;
+    const char *error;
+};
+
+static bool goes_on(const struct series_job *job)
+{
+    return job->error == NULL && job->part->outcome == PART_DONE &&
+           !job->part->job.pace.is_cancelled;
+}
+
+/* Waits until the value of `key` is in memory.  Those of the `later` keys are read with it. */
+static void await_value(struct series_job *job, struct cold_page *page, struct slice key,
+                        struct wire later)
+{
+    while (UNLIKELY(job->keyspace->cold_reads != NULL) && goes_on(job) &&
+           cold_page_begin(page, job->keyspace, job->partition, key)) {
+        while (later.left.size > 0 && !cold_page_is_full(page)) {
+            cold_page_add(page, job->keyspace, job->partition, wire_text(&later));
+        }
+        query_job_await(&job->part->job, page);
+    }
+}
+
+static bool has_room(const struct series_job *job)
+{
+    struct evict *evict = job->part->queries->dispatch->evict;
+    const struct budget *budget = &evict->budget;
+    return !evict_is_full(evict) ||
+           budget_used(budget) < budget->limit + budget->limit / OVERDRAFT_SHARE;
+}
+
+/* Unless the job has ended, the partition's index is complete on return, without a pause since. */
+static void build(struct series_job *job)
+{
+    struct query_part *part = job->part;
+    struct label_scan scan = { .partition = job->partition };
+    while (goes_on(job) && !label_index_is_built(job->index, job->partition)) {
+        struct cold_page page = { 0 };
+        (void)pace_spend(&part->job.pace, label_scan_begin(job->index, &scan));
+        if (scan.keys.size > 0 && !has_room(job)) {
+            part->outcome = PART_NO_ROOM;
+        }
+        for (struct wire keys = wire_of(buffer_slice(&scan.keys)); keys.left.size > 0;) {
+            struct slice key = wire_text(&keys);
+            await_value(job, &page, key, keys);
+            if (!goes_on(job)) {
+                break;
+            }
+            uint64_t broken = seals_broken;
+            size_t work = label_scan_add(job->index, &scan, key);
+            part->outcome = seals_broken != broken ? PART_DAMAGED : part->outcome;
+            (void)pace_spend(&part->job.pace, work);
+        }
+        if (goes_on(job)) {
+            label_scan_end(job->index, &scan);
+        }
+    }
+    buffer_free(&scan.keys);
+}
+
+/* The job may have paused since the key was found, so its series is checked again. */
+static void answer_key(struct series_job *job, struct slice key)
+{
+    struct query_part *part = job->part;
+    const struct kv *kv = job->keyspace->partitions[job->partition];
+    struct label_budget budget = { &part->job.pace, part->job.budget.bytes_max };
+    bool needs_value = job->query.kind != LABEL_QUERY_NAMES;
+    const struct kv_entry *entry =
+        (needs_value ? kv_find : kv_find_head)(kv, key, kv_hash(kv, key), part->barrier.now_ms);
+    if (entry == NULL || kv_entry_type(entry) != KV_TIMESERIES) {
+        return;
+    }
+    if (!needs_value) {
+        job->error = label_result_add(&job->query, NULL, key, NULL, budget, &part->answer);
+        return;
+    }
+    struct series series = series_of(kv_entry_large(entry));
+    /* The copy stays as it is while the job pauses.  It is whole, since twa looks beyond a range. */
+    series.large = items_large_freeze(series.large, 0, tree_count(&series.large->ranked));
+    if (label_filter_matches(&job->query.filter, series_labels(&series), budget.pace)) {
+        job->error =
+            label_result_add(&job->query, &job->query.range, key, &series, budget, &part->answer);
+    }
+    items_large_thaw(series.large);
+}
+
+static void answer_partition(struct series_job *job, struct buffer *found)
+{
+    struct query_part *part = job->part;
+    struct label_search search = { &job->query.filter, part->call->database, &part->job.pace,
+                                   part->job.budget.bytes_max };
+    struct cold_page page = { 0 };
+    build(job);
+    found->size = 0;
+    if (goes_on(job)) {
+        label_index_find(job->index, job->partition, &search, found);
+    }
+    if (found->size > search.bytes_max) {
+        job->error = label_result_too_large;
+    }
+    for (struct wire keys = wire_of(buffer_slice(found)); keys.left.size > 0 && goes_on(job);) {
+        struct slice key = wire_text(&keys);
+        if (job->query.kind != LABEL_QUERY_NAMES) {
+            await_value(job, &page, key, keys);
+        }
+        if (goes_on(job) && pace_spend(search.pace, sizeof(struct series) + key.size)) {
+            answer_key(job, key);
+        }
+        part->job.budget.bytes = found->size + part->answer.size;
+    }
+}
+
+/* Returns true if one of the part's partitions has got other contents since keyspace.replacements
+ * had this value.  The job may then have seen it empty. */
+static bool was_replaced(const struct query_part *part, uint64_t since)
+{
+    const struct keyspace *keyspace = &part->queries->shard->keyspace;
+    for (uint32_t i = 0; keyspace->replacements != since && i < keyspace->count; i++) {
+        if (index_partitions_has(&part->call->partitions, i) && keyspace->replaced_at[i] > since) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void series_part_run(struct query_job *running)
+{
+    struct query_part *part = OWNER_OF(running, struct query_part, job);
+    const struct query_call *call = part->call;
+    struct queries *queries = part->queries;
+    struct keyspace *keyspace = &queries->shard->keyspace;
+    uint64_t replacements = keyspace->replacements;
+    CLEANUP(buffer_free) struct buffer found = { 0 };
+    current_request_check_faults(&queries->shard->current, call->argc, call->argv);
+    if (queries->labels == NULL) {
+        queries->labels = label_index_new(keyspace);
+    }
+    struct series_job job = { .part = part, .index = queries->labels, .keyspace = keyspace };
+    part->answer.size = 0;
+    part->outcome = PART_DONE;
+    if (label_query_read(call->argc, call->argv, &job.query) != NULL) {
+        job.error = queries_malformed;
+    }
+    for (; job.partition < keyspace->count && goes_on(&job); job.partition++) {
+        if (index_partitions_has(&call->partitions, job.partition)) {
+            answer_partition(&job, &found);
+        }
+    }
+    label_query_free(&job.query);
+    if (was_replaced(part, replacements)) {
+        part->outcome = PART_UNAVAILABLE;
+    }
+    if (!goes_on(&job)) {
+        buffer_free(&part->answer);
+    }
+    if (job.error != NULL && part->outcome == PART_DONE) {
+        buffer_append_text(&part->answer, job.error);
+        part->outcome = PART_FAILED;
+    }
+}

@@ -1,0 +1,319 @@
+#!/usr/bin/python3
+"""Queries of time series by their labels: beside brute force, on one node and across groups, and
+beside Redis's module if REDISTIMESERIES names it."""
+
+import os
+import random
+import unittest
+from typing import Any
+
+import e2e_path  # noqa: F401
+import cluster
+import harness
+import wire
+from series_model import FOLDS, buckets
+from test_change_feed import info
+
+OPTIONS = ("--partitions", "16", "--appendfsync", "no")
+SERVER = harness.Server(*OPTIONS)
+MODULE = os.environ.get("REDISTIMESERIES", "")
+SEEDS = range(int(os.environ.get("SEEDS", 3)))
+KEYS, NAMES, VALUES = [f"k{n}" for n in range(24)], "abc", "xyz"
+EXACT = ["min", "max", "sum", "count", "range"]
+FILL = """for n = 1, ARGV[1] do
+              redis.call('TS.ADD', 's' .. n, 1, n, 'LABELS', 'all', 'yes', 'id', n, 'pad', ARGV[2])
+          end"""
+Labels = dict[str, str]
+Database = dict[str, tuple[Labels, dict[int, float]]]
+
+
+def setUpModule() -> None:
+    unittest.enterModuleContext(SERVER)
+
+
+def flat(pairs: Any) -> list[Any]:
+    return [word for pair in pairs for word in pair]
+
+
+def decoded(reply: Any) -> Any:
+    """Turns texts into str, and those that are numbers into float."""
+    if isinstance(reply, list):
+        return [decoded(part) for part in reply]
+    if isinstance(reply, bytes):
+        return float(reply) if reply[:1] in b"-0123456789" else reply.decode()
+    return reply
+
+
+def draw_labels(rng: random.Random) -> Labels:
+    return {name: rng.choice(VALUES) for name in rng.sample(NAMES, rng.choice((0, 1, 2, 3, 3)))}
+
+
+def draw_filter(rng: random.Random) -> list[str]:
+    def values() -> str:
+        return rng.choice((rng.choice(VALUES), "(%s)" % ",".join(rng.choices(VALUES, k=3))))
+    words = [rng.choice(NAMES) + "=" + values()]
+    words += [rng.choice(NAMES) + rng.choice(("=", "!=")) + rng.choice(("", values(), values()))
+              for _ in range(rng.choice((0, 0, 1, 2)))]
+    return rng.sample(words, len(words))
+
+
+def meets(labels: Labels, word: str) -> bool:
+    name, values = word.split("=")
+    value = labels.get(name.rstrip("!"))
+    is_equal = value in values.strip("()").split(",") if values else value is None
+    return is_equal != name.endswith("!")
+
+
+def draw_change(rng: random.Random, databases: list[Database], at: int) -> list[tuple[Any, ...]]:
+    """Changes the model, and returns the commands that do the same in the database `at`."""
+    own, other = databases[at], databases[1 - at]
+    key, to, kind = rng.choice(KEYS), rng.choice(KEYS), rng.randrange(100)
+    if key not in own:
+        own[key] = draw_labels(rng), {}
+        return [("DEL", key), ("TS.CREATE", key, "DUPLICATE_POLICY", "LAST", "LABELS",
+                               *flat(own[key][0].items()))]
+    if kind < 55:
+        added = [(rng.randrange(100), rng.randrange(-40, 40) / 4) for _ in range(8)]
+        own[key][1].update(added)
+        return [("TS.ADD", key, *sample) for sample in added]
+    if kind < 70:
+        own[key] = draw_labels(rng), own[key][1]
+        alter = ("TS.ALTER", key, "LABELS", *flat(own[key][0].items()))
+        return [rng.choice((alter, ("EVAL", "redis.call(unpack(ARGV))", 1, key, *alter)))]
+    if kind < 78:
+        del own[key]
+        return [rng.choice((("DEL", key), ("SET", key, "text"), ("PEXPIREAT", key, 1)))]
+    if kind < 84:
+        own[to] = own.pop(key)
+        return [("RENAME", key, to)]
+    if kind < 90 and key != to:
+        own[to] = own[key][0], dict(own[key][1])
+        return [("COPY", key, to, "REPLACE")]
+    if kind < 94:
+        other[key] = own.pop(key)
+        return [("SELECT", 1 - at), ("DEL", key), ("SELECT", at), ("MOVE", key, 1 - at)]
+    if kind < 96:
+        databases.reverse()
+        return [("SWAPDB", 0, 1)]
+    if kind < 97:
+        own.clear()
+        return [("FLUSHDB",)]
+    return [("EXPIRE", key, 10000)]
+
+
+def draw_query(rng: random.Random, database: Database) -> tuple[list[Any], Any]:
+    """Returns a query and its decoded reply."""
+    words = draw_filter(rng)
+    found = {key: database[key] for key in sorted(database)
+             if all(meets(database[key][0], word) for word in words)}
+    name = rng.choice(("TS.QUERYINDEX", "TS.MGET", *["TS.MRANGE", "TS.MREVRANGE"] * 2))
+    if name == "TS.QUERYINDEX":
+        return [name, *words], list(found)
+    options: list[Any] = rng.choice(([], ["WITHLABELS"], ["SELECTED_LABELS", "c", "a"]))
+
+    def shown(labels: Labels) -> list[Any]:
+        names = list(labels) if "WITHLABELS" in options else "ca" if "c" in options else ""
+        return [[label, labels.get(label)] for label in names]
+    if name == "TS.MGET":
+        return [name, *options, "FILTER", *words], [
+            [key, shown(labels), list(max(samples.items(), default=()))]
+            for key, (labels, samples) in found.items()]
+    first, last, count = rng.randrange(40), rng.randrange(40, 110), rng.choice((1, 3, 1000))
+    fold, is_reverse = rng.choice((None, rng.choice(EXACT))), name == "TS.MREVRANGE"
+
+    def rows(samples: dict[int, float]) -> list[Any]:
+        inside = sorted((x for x in samples.items() if first <= x[0] <= last), reverse=is_reverse)
+        return buckets(inside, [fold], 7, 0, False) if fold else [list(x) for x in inside]
+    query = [name, first, last, *options, "COUNT", count,
+             *(("AGGREGATION", fold, 7) if fold else ()), "FILTER", *words]
+    if rng.randrange(2):
+        return query, [[key, shown(labels), rows(samples)[:count]]
+                       for key, (labels, samples) in found.items()]
+    by, reducer, groups = rng.choice(NAMES), rng.choice(EXACT), []
+    for value in VALUES:
+        members = [key for key in found if found[key][0].get(by) == value]
+        every = [row for key in members for row in rows(found[key][1])]
+        times = sorted({at for at, _ in every}, reverse=is_reverse)[:count]
+        labels = {by: value, "__reducer__": reducer, "__source__": ",".join(members)}
+        groups += [[f"{by}={value}", shown(labels),
+                    [[at, FOLDS[reducer]([x[1] for x in every if x[0] == at])] for at in times]]
+                   ] if members else []
+    return [*query, "GROUPBY", by, "REDUCE", reducer], groups
+
+
+class Case(harness.TestCase):
+    def follow_the_model(self, clients: list[wire.Client], seed: int, steps: int) -> None:
+        """A query follows its writes in a pipeline or in a transaction, or on another node."""
+        rng = random.Random(seed)
+        databases: list[Database] = [{}, {}]
+        clients[0].call("FLUSHALL")
+        for _ in range(steps):
+            at, way = rng.choice((0, 0, 1)), rng.randrange(3)
+            writes = flat(draw_change(rng, databases, at) for _ in range(3))
+            query, wanted = draw_query(rng, databases[at])
+            commands = [("SELECT", at), *writes, query]
+            if way == 0:
+                replies = rng.choice(clients).pipeline(commands)
+            elif way == 1:
+                replies = rng.choice(clients).pipeline([("MULTI",), *commands, ("EXEC",)])[-1]
+            else:
+                replies = rng.choice(clients).pipeline(commands[:-1])
+                replies += rng.choice(clients).pipeline([commands[0], query])
+            self.assertIsInstance(replies, list, commands)
+            self.assertEqual([x for x in replies if isinstance(x, wire.Error)], [], commands)
+            self.assertEqual(decoded(replies[-1]), wanted, (seed, way, commands))
+
+
+class OneNode(Case):
+    def setUp(self) -> None:
+        self.client = self.enterContext(wire.Client(SERVER.port))
+        self.call = self.client.call
+        self.call("FLUSHALL")
+
+    def test_random_commands(self) -> None:
+        for seed in SEEDS:
+            self.follow_the_model([self.client], seed, 600)
+
+    def test_expiry_and_restore(self) -> None:
+        self.call("TS.CREATE", "k", "LABELS", "a", "x", "a", "y")
+        self.assertEqual(self.call("TS.QUERYINDEX", "a=(x,y)"), [b"k"])
+        self.assertEqual(self.call("RESTORE", "copy", 0, self.call("DUMP", "k")), b"OK")
+        self.call("PEXPIRE", "k", 1)
+        harness.await_true("the expiry", lambda: self.call("EXISTS", "k") == 0)
+        self.assertEqual(self.call("TS.QUERYINDEX", "a=y"), [b"copy"])
+
+    def test_a_transaction_that_only_reads_follows_select(self) -> None:
+        self.call("TS.ADD", "k", 1, 2, "LABELS", "a", "x")
+        query = ("TS.MGET", "FILTER", "a=x")
+        replies = self.client.pipeline([("MULTI",), query, ("SELECT", 1), query, ("EXEC",), query])
+        self.assertEqual(replies[-2:], [[[[b"k", [], [1, b"2"]]], b"OK", []], []])
+
+    def test_what_is_refused(self) -> None:
+        replies = self.client.pipeline([("MULTI",), ("TS.QUERYINDEX", "a=x"), ("TS.CREATE", "k"),
+                                        ("EXEC",)])
+        self.assertIn("cannot write after a search", str(replies[-1]))
+        self.assertIn("not allowed from script",
+                      str(self.call("EVAL", "return redis.call('TS.QUERYINDEX', 'a=x')", 0)))
+        self.assertIn("too many", str(self.call("TS.QUERYINDEX", "a=(%sx)" % ("x," * 40000))))
+
+    def test_rights(self) -> None:
+        for key in "mine", "theirs":
+            self.call("TS.CREATE", key, "LABELS", "a", "x", "name", key)
+        self.call("ACL", "SETUSER", "u", "on", "nopass", "%R~mine", "+@timeseries")
+        with wire.Client(SERVER.port) as user:
+            self.assertEqual(user.call("AUTH", "u", "any"), b"OK")
+            self.assertEqual(user.call("TS.QUERYINDEX", "a=x"), [b"mine"])
+            self.assertEqual(user.call("TS.MGET", "FILTER", "name=mine"), [[b"mine", [], []]])
+            for query in ("TS.MGET FILTER a=x", "TS.MRANGE - + FILTER a=x GROUPBY a REDUCE sum"):
+                self.assertIn("NOPERM", str(user.call(*query.split())))
+
+    def test_a_result_is_bounded(self) -> None:
+        server = self.enterContext(harness.Server(*OPTIONS, "--maxmemory-clients", "16mb"))
+        call = self.enterContext(wire.Client(server.port)).call
+        for key in "ab":
+            call("TS.CREATE", key, "LABELS", "a", "x")
+            call("TS.MADD", key, 0, 1, key, 1000000, 2)
+        for last in 200000, 1000000:    # only the reply is too large, or a node's part too
+            call("TS.MADD", "a", last, 1, "b", last, 1)
+            self.assertIn("the result is too large", str(call(
+                "TS.MRANGE", 0, last, "AGGREGATION", "avg", 1, "EMPTY", "FILTER", "a=x")))
+        self.assertEqual(len(call("TS.MRANGE", "-", "+", "FILTER", "a=x")), 2)
+
+    def test_a_restart_with_values_on_disk(self) -> None:
+        server = self.enterContext(harness.Server(*OPTIONS, "--max-data", "1gb"))
+        with wire.Client(server.port) as client:
+            client.call("EVAL", FILL, 0, 3000, "p" * 500)
+            self.assertEqual(client.call("SAVE"), b"OK")
+        server.stop()
+        server.start()
+        with wire.Client(server.port) as client:
+            for query in "TS.QUERYINDEX all=yes", "TS.MGET FILTER all=yes":
+                self.assertGreater(client.call("DEBUG", "UNLOAD"), 0)
+                self.assertEqual(len(client.call(*query.split())), 3000)
+            self.assertGreater(client.call("DEBUG", "UNLOAD"), 0)
+            client.pipeline([("RENAME", "s1", "new"), ("EXPIRE", "s2", 1000), ("DEL", "s3")])
+            self.assertEqual(client.call("TS.QUERYINDEX", "id=(1,2,3)"), [b"new", b"s2"])
+
+
+class Groups(Case):
+    def test_five_nodes(self) -> None:
+        nodes = self.enterContext(cluster.Quick(5, *OPTIONS, groups=4))
+        clients = [self.enterContext(wire.Client(node.port)) for node in nodes.nodes]
+        self.follow_the_model(clients, 1, 150)
+
+        def traffic() -> int:
+            return sum(info(node, "cluster_net_output_bytes") for node in nodes.nodes)
+        rng = random.Random(1)
+        for key in (f"long{n}" for n in range(6)):
+            clients[0].pipeline([("SELECT", 0), ("TS.CREATE", key, "LABELS", "is", "long"), (
+                "TS.MADD", *(x for at in range(12000) for x in (key, at, rng.random())))])
+        query = ("TS.MRANGE", 5, 9, "FILTER", "is=long")
+        for client in clients:
+            client.pipeline([("SELECT", 0), query])
+        before = traffic()
+        for client in clients:
+            self.assertEqual([len(rows) for _, _, rows in client.call(*query)], [5] * 6)
+        self.assertLess(traffic() - before, 200000)     # the series have 500 kB together
+
+
+@unittest.skipUnless(os.path.exists(MODULE), "REDISTIMESERIES does not name the module")
+class BesideTheModule(harness.TestCase):
+    def setUp(self) -> None:
+        program = os.environ.get("REDIS_8_SERVER",
+                                 os.path.join(harness.ROOT, "build/peers/redis/bin/redis-server"))
+        redis = self.enterContext(
+            harness.Server("--loadmodule", MODULE, kind="redis", program=program))
+        self.clients = [self.enterContext(wire.Client(one.port)) for one in (SERVER, redis)]
+        self.both("FLUSHALL")
+
+    def lines(self, *words: Any) -> list[list[bytes]]:
+        """Returns the lines of each server's reply, in any protocol."""
+        replies = []
+        for client in self.clients:
+            client.send(wire.encode(*words) + wire.encode("PING"))
+            replies.append(list(iter(client.file.readline, b"+PONG\r\n")))
+        return replies
+
+    def both(self, *words: Any) -> None:
+        ours, theirs = ([float(line[1:]) + 0 if line[:1] == b"," and b"nan" not in line else line
+                         for line in reply] for reply in self.lines(*words))
+        self.assertEqual(ours, theirs, words)
+
+    def test_random_queries(self) -> None:
+        for seed in SEEDS:
+            rng = random.Random(seed)
+            self.both("FLUSHALL")
+            for key in KEYS:
+                self.both("TS.CREATE", key, "LABELS", *flat(draw_labels(rng).items()))
+                for at in sorted(rng.sample(range(100), rng.choice((0, 5, 40)))):
+                    self.both("TS.ADD", key, at, rng.choice(("nan", *range(20))))
+            for _ in range(400):
+                self.lines("HELLO", rng.choice((2, 3)))
+                query = draw_query(rng, {})[0]
+                if "AGGREGATION" in query:
+                    at = query.index("AGGREGATION")
+                    query[at + 1] = rng.choice(("first", "last", "countnan", "min,max", "sum"))
+                    query[at + 3:at + 3] = rng.choice(((), ("EMPTY",), ("ALIGN", 3)))
+                if "REDUCE" in query:
+                    query[-1] = rng.choice((*EXACT, "countnan", "countall", "AVG"))
+                if "COUNT" in query:
+                    query[3:3] = rng.choice(((), ("FILTER_BY_VALUE", 3, 12),
+                                             ("FILTER_BY_TS", *range(30, 60))))
+                self.both(*query)
+
+    def test_random_words(self) -> None:
+        self.both("TS.ADD", "k", 1, 2, "LABELS", "a", "x", "B", "y")
+        phrases = ("WITHLABELS,SELECTED_LABELS,SELECTED_LABELS b,FILTER,FILTER a=x,FILTER a=x,"
+                   "FILTER a=x,a=,a!=y,a=(),a=(x,a,LATEST,COUNT 1,GROUPBY a REDUCE sum,"
+                   "GROUPBY a REDUCE twa,GROUPBY a,AGGREGATION min 5").split(",")
+        rng = random.Random(1)
+        for _ in range(3000):
+            words = " ".join([rng.choice(("TS.MGET", "TS.MRANGE - +", "TS.QUERYINDEX")),
+                              *rng.sample(phrases, rng.randint(0, 3))]).split()
+            if "GROUPBY" in words[:-4]:     # Redis looks for options behind it too.
+                continue
+            self.both(*words)
+
+
+if __name__ == "__main__":
+    harness.main()
