@@ -112,7 +112,6 @@ def measure(samples: int) -> None:
         try:
             for has_rules in False, True:
                 adds(nodes, samples // 5, has_rules)
-            adds(nodes, samples // 5)
             by_labels(nodes)
             for key in VALUES:
                 fill(nodes, key, samples)

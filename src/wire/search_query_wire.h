@@ -34,6 +34,8 @@ enum round_kind {
     ROUND_CURSOR,
     /* The rounds from here on belong to queries by labels, and need FEATURE_TIME_SERIES. */
     ROUND_SERIES,
+    ROUND_SOURCES,
+    ROUND_OPEN_BUCKETS,
     ROUND_KINDS,
 };
 
@@ -80,7 +82,7 @@ struct query_call {
     /* The index definition that the asking node knows.  Its id is 0 if that node knows none. */
     struct index_definition definition;
     /* The cluster-wide scoring statistics as u64 sums.  If empty, the statistics of `partitions`
-     * are used. */
+     * are used.  For a query by labels these are the answers of its previous round. */
     struct slice statistics;
     uint32_t argc;
     /* The client's search command.  argv[1] is the name of the index. */

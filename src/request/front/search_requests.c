@@ -55,8 +55,6 @@ struct search_task {
     /* The argument index of the next command of an EXEC, or of the next index name that FT.ALIAS*
      * has to check. */
     uint32_t at;
-    /* The database that is selected at that command of an EXEC. */
-    uint32_t database;
 
     /* True for an EXEC that commits its other commands first, and runs its searches afterwards. */
     bool commits_first;
@@ -120,7 +118,6 @@ static void task_begin(struct dispatch *dispatch, struct request *request, bool 
         .dispatch = dispatch,
         .request = request_copy(request),
         .at = 1,
-        .database = request_database(request),
         .commits_first = commits_first,
     };
     words_begin(&task->calls, &task->arena, "exec");
@@ -183,14 +180,12 @@ static void add_call(struct search_task *task, const struct call *call)
 
 static void search_begin(struct search_task *task, const struct call *call)
 {
-    struct request search = step_of(task, call->argc, call->argv);
-    search.in_database = task->database + 1;
+    uint32_t database = 0, argc = queries_are_by_labels(call->command)
+                                      ? command_scope(call->argc, call->argv, &database)
+                                      : call->argc;
+    struct request search = step_of(task, argc, call->argv);
+    search.in_database = database + 1;
     queries_add(task->dispatch->front->queries, &search);
-}
-
-static void follow_select(struct search_task *task, const struct call *call)
-{
-    (void)database_selected(call, task->dispatch->shard->keyspace.databases, &task->database);
 }
 
 static void exec_step(struct search_task *task)
@@ -206,7 +201,6 @@ static void exec_step(struct search_task *task)
             search_begin(task, &call);
             return;
         }
-        follow_select(task, &call);
         add_call(task, &call);
     }
     if (task->calls.bytes > VALUE_BYTES_MAX) {
@@ -267,7 +261,6 @@ static void search_after_commit(struct search_task *task)
             search_begin(task, &call);
             return;
         }
-        follow_select(task, &call);
         buffer_append_slice(&task->replies,
                             is_search(&call)
                                 ? slice_from("-ERR the transaction's searches return too much; "

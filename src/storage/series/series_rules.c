@@ -7,6 +7,16 @@
 
 enum { RULE_WORDS = 9, IS_MEAN = 1, HAS_NEIGHBOUR = 2, AGGREGATOR_UNIT = 4 };
 
+bool series_rule_open_bucket(const struct series_rule *rule, struct series_sample *out)
+{
+    if (rule->open == SERIES_NO_BUCKET || rule->fold.count == 0) {
+        return false;
+    }
+    double value = series_fold_result(&rule->fold);
+    *out = (struct series_sample){ rule->open, isnan(value) ? NAN : value };
+    return true;
+}
+
 bool series_rule_is_valid(const struct series_rule *rule)
 {
     return rule->destination.size <= KEY_BYTES_MAX && rule->duration > 0 &&

@@ -32,6 +32,8 @@ uint32_t series_rules_count(const struct series *series);
 MUST_USE bool series_rule_at(const struct series *series, uint32_t position,
                              struct series_rule *out);
 bool series_rule_is_valid(const struct series_rule *rule);
+/* Gives the sample that the open bucket has so far.  Returns false if it has none. */
+MUST_USE bool series_rule_open_bucket(const struct series_rule *rule, struct series_sample *out);
 /* Stores a valid rule at its place, or else after all others.  Its destination must not point into
  * the series. */
 void series_rule_put(const struct series *series, const struct series_rule *rule);

@@ -49,10 +49,10 @@ static void reverse_rows(char *first, char *end, struct pace *pace)
 
 /* As in Redis, the buckets of a group's series are always computed from the oldest sample on, which
  * matters for `first` and `last`. */
-static const char *rows_append(const struct label_query *query, struct series_query range,
-                               const struct series *series, struct label_budget budget,
-                               struct buffer *out)
+static const char *rows_append(const struct label_query *query, const struct series *series,
+                               struct label_budget budget, struct buffer *out)
 {
+    struct series_query range = query->range;
     bool turns = query->is_grouped && range.is_reverse && range.aggregators_count > 0;
     uint64_t rows_max = range.rows_max, paid = 0;
     size_t begin = out->size, size = row_size(query);
@@ -97,9 +97,9 @@ static bool label_find(struct slice labels, struct slice name, struct slice *out
     return false;
 }
 
-const char *label_result_add(const struct label_query *query, const struct series_query *range,
-                             struct slice key, const struct series *series,
-                             struct label_budget budget, struct buffer *out)
+const char *label_result_add(const struct label_query *query, struct slice key,
+                             const struct series *series, struct label_budget budget,
+                             struct buffer *out)
 {
     bool needs_labels = query->shows_all_labels || query->selected.count > 0 || query->is_grouped;
     struct slice labels = needs_labels ? series_labels(series) : slice_from(""), value;
@@ -109,7 +109,7 @@ const char *label_result_add(const struct label_query *query, const struct serie
     (void)buffer_reserve(out, sizeof(uint32_t));
     size_t begin = out->size += sizeof(uint32_t);
     if (series != NULL && (!query->is_grouped || label_find(labels, query->group_label, &value))) {
-        error = rows_append(query, *range, series, budget, out);
+        error = rows_append(query, series, budget, out);
     }
     store_u32(out->data + begin - sizeof(uint32_t), (uint32_t)(out->size - begin));
     (void)pace_spend(budget.pace, SERIES_COST + key.size + labels.size);

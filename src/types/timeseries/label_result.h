@@ -25,10 +25,10 @@ struct label_budget {
 extern const char label_result_too_large[];
 
 /* Appends one series to a partial result.  `series` is NULL for TS.QUERYINDEX, and must not change
- * in a pause.  `range` is that of the query, but may have an open bucket. */
-const char *label_result_add(const struct label_query *query, const struct series_query *range,
-                             struct slice key, const struct series *series,
-                             struct label_budget budget, struct buffer *out);
+ * in a pause. */
+const char *label_result_add(const struct label_query *query, struct slice key,
+                             const struct series *series, struct label_budget budget,
+                             struct buffer *out);
 
 struct label_reader {
     bool (*may_read)(void *context, struct slice key);

@@ -135,11 +135,9 @@ enum series_peek series_latest(struct command_ctx *ctx, struct slice key, struct
         peek = peek_beside(ctx, key, links.source, &other);
     }
     if (!series_links_find(series_links_of(buffer_slice(&other)), database_bare(key), &rule) ||
-        rule.open == SERIES_NO_BUCKET || rule.fold.count == 0) {
+        !series_rule_open_bucket(&rule, out)) {
         return peek == SERIES_PEEK_PENDING ? peek : SERIES_PEEK_NOTHING;
     }
-    double value = series_fold_result(&rule.fold);
-    *out = (struct series_sample){ rule.open, isnan(value) ? NAN : value };
     return SERIES_PEEK_FOUND;
 }
 

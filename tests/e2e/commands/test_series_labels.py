@@ -163,6 +163,22 @@ class Case(harness.TestCase):
             self.assertEqual([x for x in replies if isinstance(x, wire.Error)], [], commands)
             self.assertEqual(decoded(replies[-1]), wanted, (seed, way, commands))
 
+    def show_open_buckets(self, clients: list[wire.Client]) -> None:
+        clients[0].pipeline([("SELECT", 1), ("FLUSHDB",), *(
+            line.split() for n in range(10) for line in (
+                f"TS.CREATE raw{n}", f"TS.CREATE sum{n} LABELS is sum",
+                f"TS.CREATERULE raw{n} sum{n} AGGREGATION sum 10",
+                f"TS.MADD raw{n} 1 1 raw{n} 11 {n} raw{n} 12 1")), ("DEL", "raw9")])
+        rows = [[[0, 1], [10, n + 1]] for n in range(9)] + [[[0, 1]]]
+        for client in clients:
+            self.assertEqual(decoded(client.pipeline([line.split() for line in (
+                "SELECT 1", "TS.MRANGE - + LATEST FILTER is=sum", "TS.MGET LATEST FILTER is=sum",
+                "TS.MREVRANGE - + LATEST FILTER is=sum GROUPBY is REDUCE sum",
+                "TS.MRANGE - + FILTER is=sum GROUPBY is REDUCE sum")])), [
+                    "OK", [[f"sum{n}", [], rows[n]] for n in range(10)],
+                    [[f"sum{n}", [], rows[n][-1]] for n in range(10)],
+                    [["is=sum", [], [[10, 45], [0, 10]]]], [["is=sum", [], [[0, 10]]]]])
+
 
 class OneNode(Case):
     def setUp(self) -> None:
@@ -173,6 +189,9 @@ class OneNode(Case):
     def test_random_commands(self) -> None:
         for seed in SEEDS:
             self.follow_the_model([self.client], seed, 600)
+
+    def test_latest(self) -> None:
+        self.show_open_buckets([self.client])
 
     def test_expiry_and_restore(self) -> None:
         self.call("TS.CREATE", "k", "LABELS", "a", "x", "a", "y")
@@ -213,7 +232,7 @@ class OneNode(Case):
         for key in "ab":
             call("TS.CREATE", key, "LABELS", "a", "x")
             call("TS.MADD", key, 0, 1, key, 1000000, 2)
-        for last in 200000, 1000000:    # only the reply is too large, or a node's part too
+        for last in 240000, 1000000:    # only the reply is too large, or a node's part too
             call("TS.MADD", "a", last, 1, "b", last, 1)
             self.assertIn("the result is too large", str(call(
                 "TS.MRANGE", 0, last, "AGGREGATION", "avg", 1, "EMPTY", "FILTER", "a=x")))
@@ -237,9 +256,11 @@ class OneNode(Case):
 
 class Groups(Case):
     def test_five_nodes(self) -> None:
-        nodes = self.enterContext(cluster.Quick(5, *OPTIONS, groups=4))
+        nodes = self.enterContext(cluster.Quick(5, *OPTIONS, groups=8))
         clients = [self.enterContext(wire.Client(node.port)) for node in nodes.nodes]
         self.follow_the_model(clients, 1, 150)
+
+        self.show_open_buckets(clients)
 
         def traffic() -> int:
             return sum(info(node, "cluster_net_output_bytes") for node in nodes.nodes)

@@ -9,7 +9,7 @@
  *   HITS, INFO or KEYS
  *   CURSOR               after HITS with WITHCURSOR, and after the CHECK of FT.CURSOR
  *
- * A query by labels has other rounds (series_coordinator.c).
+ * A query by labels has other rounds (series_subquery.c).
  *
  * A query may wait for `request-timeout` in total.  Time in which all of its parts are working does
  * not count.
@@ -415,7 +415,7 @@ static bool start_by_labels(struct query *query)
     charge(query, sizeof(*query) + sizeof(*query->by_labels) + request->wire_bytes +
                       (request->argc + query->by_labels->filter.values_capacity) *
                           sizeof(struct label_condition));
-    begin_round(query, ROUND_SERIES);
+    begin_round(query, query->by_labels->range.wants_open_bucket ? ROUND_SOURCES : ROUND_SERIES);
     return false;
 }
 
@@ -462,6 +462,24 @@ static bool sum_statistics(struct query *query)
         }
     }
     begin_round(query, ROUND_HITS);
+    query->queries->is_due = true;
+    return false;
+}
+
+/* Hands the answers of a round for LATEST to the next round. */
+static bool pass_links_on(struct query *query)
+{
+    query->statistics.size = 0;
+    for (const struct subquery *at = query->scatter.subqueries; at != NULL; at = at->next) {
+        if (query->statistics.size + at->answer.size > SEARCH_REQUEST_BYTES_MAX) {
+            return fail(query,
+                        "ERR TSDB: too many compactions match for LATEST; narrow the filter");
+        }
+        buffer_append_slice(&query->statistics, buffer_slice(&at->answer));
+    }
+    bool has_sources = query->scatter.call.kind == ROUND_SOURCES && query->statistics.size > 0;
+    begin_round(query, has_sources ? ROUND_OPEN_BUCKETS : ROUND_SERIES);
+    charge(query, query->statistics.size);
     query->queries->is_due = true;
     return false;
 }
@@ -593,6 +611,9 @@ static bool end_round(struct query *query)
     }
     if (query->scatter.call.kind == ROUND_STATISTICS) {
         return sum_statistics(query);
+    }
+    if (query->by_labels != NULL && query->scatter.call.kind != ROUND_SERIES) {
+        return pass_links_on(query);
     }
     size_t bytes = 0;
     for (const struct subquery *at = query->scatter.subqueries; at != NULL; at = at->next) {

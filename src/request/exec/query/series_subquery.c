@@ -1,18 +1,27 @@
 /*
  * series_subquery.c — a node's part of a query by labels.  Its job completes the index of each
  * partition, finds the matching time series, and computes their rows, so only those travel.
+ *
+ * That is the round SERIES.  The open bucket that LATEST asks for lies in a compaction's source,
+ * which may be in any partition.  So two rounds come first, and each hands its answers to the next:
+ *
+ *   SOURCES        the sized key of each matching compaction, and the sized key of its source
+ *   OPEN_BUCKETS   the sized key of each of those that has an open bucket, and its sized sample
  */
 #include "request/exec/query/query_internal.h"
 
 #include "base/memory_checksum.h"
 #include "partition/memory/evict.h"
 #include "storage/kv/kv_entry.h"
+#include "storage/series/series_rules.h"
 #include "storage/snapshot/cold_value_reads.h"
 #include "types/timeseries/label_index.h"
 #include "types/timeseries/label_result.h"
 
 /* As for search indexes, a build may exceed maxmemory by this share. */
 enum { OVERDRAFT_SHARE = 8 };
+/* The cost of looking up a key or a rule, in the units of pace_spend. */
+enum { LOOKUP_COST = 128 };
 
 struct series_job {
     struct query_part *part;
@@ -21,6 +30,8 @@ struct series_job {
     struct label_query query;
     uint32_t partition;
     const char *error;
+    /* The samples of the round OPEN_BUCKETS, by the keys of their compactions. */
+    struct tree open_buckets;
 };
 
 static bool goes_on(const struct series_job *job)
@@ -79,6 +90,86 @@ static void build(struct series_job *job)
     buffer_free(&scan.keys);
 }
 
+/* ── LATEST ──────────────────────────────────────────────────────────────────────────────────── */
+
+static void answer_source(struct series_job *job, struct slice key, const struct series *series)
+{
+    struct slice name;
+    if (series_source(series, &name)) {
+        CLEANUP(buffer_free) struct buffer room = { 0 };
+        char *to = buffer_reserve(&room, name.size + DATABASE_PREFIX_BYTES_MAX);
+        buffer_append_sized(&job->part->answer, key);
+        buffer_append_sized(&job->part->answer, database_key(to, database_of(key), name));
+    }
+    if (job->part->answer.size > job->part->job.budget.bytes_max) {
+        job->error = label_result_too_large;
+    }
+}
+
+static void answer_open_bucket(struct series_job *job, struct slice key, struct slice source)
+{
+    struct query_part *part = job->part;
+    const struct kv *kv = job->keyspace->partitions[job->partition];
+    const struct kv_entry *entry = kv_find(kv, source, kv_hash(kv, source), part->barrier.now_ms);
+    if (entry == NULL || kv_entry_type(entry) != KV_TIMESERIES) {
+        return;
+    }
+    struct series series = series_of(kv_entry_large(entry));
+    struct series_rule rule;
+    struct series_sample sample;
+    uint32_t at = 0;
+    for (; series_rule_at(&series, at, &rule); at++) {
+        if (slice_equal(rule.destination, database_bare(key)) &&
+            series_rule_open_bucket(&rule, &sample)) {
+            buffer_append_sized(&part->answer, key);
+            buffer_append_sized(&part->answer, slice_make(&sample, sizeof(sample)));
+            break;
+        }
+    }
+    (void)pace_spend(&part->job.pace, (size_t)at * LOOKUP_COST);
+}
+
+/* Goes through the answers of the previous round, if there was one. */
+static void links_read(struct series_job *job, struct tree_heap *heap)
+{
+    const struct query_call *call = job->part->call;
+    for (struct wire in = wire_of(call->statistics); in.left.size > 0 && goes_on(job);) {
+        struct slice key = wire_text(&in), value = wire_text(&in);
+        bool has_source = call->kind == ROUND_OPEN_BUCKETS;
+        if (in.has_failed || key.size > KEY_FORM_BYTES_MAX ||
+            (has_source ? value.size > KEY_FORM_BYTES_MAX
+                        : value.size != sizeof(struct series_sample) ||
+                              load_u64(value.data) > SERIES_TIME_MAX)) {
+            job->error = queries_malformed;
+            break;
+        }
+        job->partition = keyspace_partition(job->keyspace, has_source ? value : key);
+        bool is_here = index_partitions_has(&call->partitions, job->partition);
+        if (is_here && has_source) {
+            await_value(job, &(struct cold_page){ 0 }, value, wire_of(slice_from("")));
+            answer_open_bucket(job, key, value);
+        } else if (is_here) {
+            (void)tree_put(heap, &job->open_buckets, &(struct tree_item){ 0, key, value });
+        }
+        (void)pace_spend(&job->part->job.pace, LOOKUP_COST + key.size + value.size);
+    }
+}
+
+/* ── the answer ──────────────────────────────────────────────────────────────────────────────── */
+
+static const char *answer_rows(struct series_job *job, struct slice key,
+                               const struct series *series, struct label_budget budget)
+{
+    struct series_query *range = &job->query.range;
+    struct tree_item row;
+    range->has_open_bucket =
+        tree_find(&job->open_buckets, 0, key, &row) && row.value.size == sizeof(range->open_bucket);
+    if (range->has_open_bucket) {
+        memcpy(&range->open_bucket, row.value.data, sizeof(range->open_bucket));
+    }
+    return label_result_add(&job->query, key, series, budget, &job->part->answer);
+}
+
 /* The job may have paused since the key was found, so its series is checked again. */
 static void answer_key(struct series_job *job, struct slice key)
 {
@@ -92,15 +183,18 @@ static void answer_key(struct series_job *job, struct slice key)
         return;
     }
     if (!needs_value) {
-        job->error = label_result_add(&job->query, NULL, key, NULL, budget, &part->answer);
+        job->error = label_result_add(&job->query, key, NULL, budget, &part->answer);
         return;
     }
     struct series series = series_of(kv_entry_large(entry));
+    if (part->call->kind == ROUND_SOURCES) {
+        answer_source(job, key, &series);
+        return;
+    }
     /* The copy stays as it is while the job pauses.  It is whole, since twa looks beyond a range. */
     series.large = items_large_freeze(series.large, 0, tree_count(&series.large->ranked));
     if (label_filter_matches(&job->query.filter, series_labels(&series), budget.pace)) {
-        job->error =
-            label_result_add(&job->query, &job->query.range, key, &series, budget, &part->answer);
+        job->error = answer_rows(job, key, &series, budget);
     }
     items_large_thaw(series.large);
 }
@@ -162,11 +256,18 @@ void series_part_run(struct query_job *running)
     if (label_query_read(call->argc, call->argv, &job.query) != NULL) {
         job.error = queries_malformed;
     }
-    for (; job.partition < keyspace->count && goes_on(&job); job.partition++) {
-        if (index_partitions_has(&call->partitions, job.partition)) {
+    uint64_t heap_bytes = 0;
+    struct tree_heap heap = { .memory_bytes = &heap_bytes };
+    job.open_buckets.kind = TREE_SORTED;
+    links_read(&job, &heap);
+    for (job.partition = 0; job.partition < keyspace->count && goes_on(&job); job.partition++) {
+        if (call->kind != ROUND_OPEN_BUCKETS &&
+            index_partitions_has(&call->partitions, job.partition)) {
             answer_partition(&job, &found);
         }
     }
+    tree_free(&heap, &job.open_buckets);
+    (void)tree_reclaim(&heap, UINT32_MAX);
     label_query_free(&job.query);
     if (was_replaced(part, replacements)) {
         part->outcome = PART_UNAVAILABLE;
