@@ -5,6 +5,7 @@
  */
 #include "base/assert.h"
 #include "base/memory_checksum.h"
+#include "types/timeseries/label_result.h"
 #include "types/timeseries/series_scan.h"
 
 enum { WORDS_MAX = 32, STEPS_MAX = 2000 };
@@ -40,6 +41,39 @@ static void samples_take(struct slice input, struct series *series)
     }
 }
 
+static bool may_read(void *context, struct slice key)
+{
+    return context == NULL && key.size != 1;
+}
+
+/* Takes the input for another node's partial result. */
+static void labels_run(struct series_words words, struct slice input, const struct series *series)
+{
+    static const char *const names[] = { "ts.queryindex", "ts.mget", "ts.mrange", "ts.mrevrange" };
+    struct slice argv[1 + WORDS_MAX] = { slice_from(names[input.size % 4]) };
+    words = series_words_from(words, input.size % 4 < 2 ? 2 : 0);
+    memcpy(argv + 1, words.argv, words.count * sizeof(*argv));
+    CLEANUP(label_query_free) struct label_query query = { 0 };
+    CLEANUP(buffer_free) struct buffer own = { 0 };
+    CLEANUP(buffer_free) struct buffer out = { 0 };
+    struct label_budget budget = { .bytes_max = 1 << 16 };
+    if (label_query_read(1 + words.count, argv, &query) != NULL ||
+        label_result_add(&query, argv[0], query.kind != LABEL_QUERY_NAMES ? series : NULL, budget,
+                         &own) != NULL) {
+        return;
+    }
+    (void)label_filter_matches(&query.filter, input, NULL);
+    struct slice partials[] = { buffer_slice(&own), input };
+    for (uint32_t count = 1; count <= 2; count++) {
+        struct reply reply;
+        reply_begin_kept(&reply, &out);
+        if (label_result_reply(&query, partials, count, (struct label_reader){ may_read, NULL },
+                               budget, &reply) == NULL) {
+            reply_end(&reply);
+        }
+    }
+}
+
 static void query_run(struct slice input, const struct series *series)
 {
     struct slice argv[WORDS_MAX] = { slice_from("-"), slice_from("+") };
@@ -54,6 +88,7 @@ static void query_run(struct slice input, const struct series *series)
     CLEANUP(series_options_free) struct series_options options = { .settings = SERIES_DEFAULTS };
     ASSERT(series_options_read(words, &options) != NULL ||
            series_settings_are_valid(&options.settings));
+    labels_run(words, input, series);
     struct series_query query;
     struct series_scan scan;
     struct series_row row;

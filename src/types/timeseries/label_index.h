@@ -51,7 +51,7 @@ struct label_search {
     size_t bytes_max;
 };
 
-/* Appends the keys of the matching series of a built partition, each after its size.  They are those
- * of the moment of the call, even if the pace pauses it. */
+/* Appends the keys of the matching series of a built partition, each after its size.  They are
+ * those of the moment of the call, even if the pace pauses it. */
 void label_index_find(struct label_index *index, uint32_t partition,
                       const struct label_search *search, struct buffer *keys);

@@ -16,7 +16,7 @@ const char label_result_too_large[] =
     "AGGREGATION";
 static const char malformed[] = "ERR another node has sent a malformed part of this query";
 
-/* The costs of a series, of a number in a reply, and of a step in a heap, in units of pace_spend. */
+/* The costs of a series, a number in a reply and a step in a heap, in units of pace_spend. */
 enum { SERIES_COST = 128, NUMBER_COST = 32, HEAP_COST = 64 };
 /* The size of a row with one column. */
 enum { SAMPLE_BYTES = sizeof(uint64_t) + sizeof(double) };

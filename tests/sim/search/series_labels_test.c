@@ -48,13 +48,13 @@ TEST(a_follower_that_is_behind_and_a_node_without_keys_see_new_labels)
 
 TEST(the_index_follows_a_repair)
 {
-    struct several nodes = labelled(3, 3, "1");
+    struct several nodes = warmed(3, 3, "1");
     put_off_comparing(&nodes);
-    CHECK(begins(say(nodes.leader, "TS.ALTER k LABELS a new"), "+OK"));
+    CHECK(begins(say(nodes.leader, "DEL k"), ":1"));
+    CHECK(begins(say(nodes.leader, "TS.CREATE k LABELS a new"), "+OK"));
     wait_ms(&nodes, 100);
     /* The replica loses the key, and its index is built without it. */
     drop(&nodes, nodes.first, "k");
-    keyspace_report_replaced(&nodes.first->minidb->shard.keyspace, nodes.partition);
     CHECK(begins(say(nodes.first, "TS.QUERYINDEX a=new"), "*0\r\n"));
     (void)say(nodes.leader, "REPAIR");
     wait_ms(&nodes, 1000);

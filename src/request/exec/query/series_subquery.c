@@ -17,6 +17,7 @@
 #include "storage/snapshot/cold_value_reads.h"
 #include "types/timeseries/label_index.h"
 #include "types/timeseries/label_result.h"
+#include "types/timeseries/series_command_helpers.h"
 
 /* As for search indexes, a build may exceed maxmemory by this share. */
 enum { OVERDRAFT_SHARE = 8 };
@@ -111,7 +112,7 @@ static void answer_open_bucket(struct series_job *job, struct slice key, struct 
     struct query_part *part = job->part;
     const struct kv *kv = job->keyspace->partitions[job->partition];
     const struct kv_entry *entry = kv_find(kv, source, kv_hash(kv, source), part->barrier.now_ms);
-    if (entry == NULL || kv_entry_type(entry) != KV_TIMESERIES) {
+    if (series_entry_error(entry) != NULL) {
         return;
     }
     struct series series = series_of(kv_entry_large(entry));
@@ -179,7 +180,7 @@ static void answer_key(struct series_job *job, struct slice key)
     bool needs_value = job->query.kind != LABEL_QUERY_NAMES;
     const struct kv_entry *entry =
         (needs_value ? kv_find : kv_find_head)(kv, key, kv_hash(kv, key), part->barrier.now_ms);
-    if (entry == NULL || kv_entry_type(entry) != KV_TIMESERIES) {
+    if (series_entry_error(entry) != NULL) {
         return;
     }
     if (!needs_value) {
@@ -191,7 +192,7 @@ static void answer_key(struct series_job *job, struct slice key)
         answer_source(job, key, &series);
         return;
     }
-    /* The copy stays as it is while the job pauses.  It is whole, since twa looks beyond a range. */
+    /* The copy stays as it is while the job pauses.  It is whole, for the sake of twa. */
     series.large = items_large_freeze(series.large, 0, tree_count(&series.large->ranked));
     if (label_filter_matches(&job->query.filter, series_labels(&series), budget.pace)) {
         job->error = answer_rows(job, key, &series, budget);
