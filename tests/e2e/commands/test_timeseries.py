@@ -341,6 +341,9 @@ class BesideTheModule(Case):
 
     def test_import_follows_the_module(self) -> None:
         self.real.pipeline([("TS.CREATE", f"k{n}", "LABELS", "n", n) for n in range(4)])
+        for key, name in ("k0", "max"), ("k0", "sum"), ("k2", "twa"):
+            self.real.pipeline([("TS.CREATE", f"k-{name}"),
+                                ("TS.CREATERULE", key, f"k-{name}", "AGGREGATION", name, 100)])
         self.writes(self.real, 0)
         process = begin(SERVER.port, "import", "--follow", f"127.0.0.1:{self.redis.port}")
         self.addCleanup(process.kill)
@@ -373,14 +376,21 @@ class BesideTheModule(Case):
                 self.both("DEL", "n")
 
     def test_rules_go_both_ways_in_files(self) -> None:
-        """A Redis that loads our export goes on like the one whose file we have imported."""
+        self.rules_go_both_ways(os.path.join(self.redis.directory, "dump.rdb"))
+
+    def test_rules_come_from_a_running_server(self) -> None:
+        """Redis's DUMP leaves them out."""
+        self.rules_go_both_ways(f"127.0.0.1:{self.redis.port}")
+
+    def rules_go_both_ways(self, source: str) -> None:
+        """A Redis that loads our export goes on like the one that we have imported."""
         names = [*AGGREGATORS, "twa"]
         self.real.pipeline([("TS.CREATE", "k"), *(
             words for name in names for words in (
                 ("TS.CREATE", name), ("TS.CREATERULE", "k", name, "AGGREGATION", name, 100, 7))),
             *(("TS.ADD", "k", at, at % 17) for at in range(0, 260, 9)), ("SAVE",)])
         folder = self.enterContext(tempfile.TemporaryDirectory())
-        for words in (("import", os.path.join(self.redis.directory, "dump.rdb")),
+        for words in (("import", source),
                       ("backup", "--for", "redis-8.8+modules",
                        os.path.join(folder, "dump.rdb"))):
             status, *said = run(SERVER.port, *words)
