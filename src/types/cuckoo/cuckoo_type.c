@@ -154,6 +154,21 @@ static uint64_t compaction_growth(const struct sketch *sketch)
     return lacking;
 }
 
+/* A pending write may bring a filter whose compaction allocates more than the stored one's. */
+static uint64_t word_growth_of_value(const struct kv_entry *entry, const struct kv_entry *value)
+{
+    uint64_t bytes = compaction_growth(sketch_of_entry(value));
+    return bytes > compaction_growth(sketch_of_entry(entry)) ? bytes : 0;
+}
+
+/* The call that creates a filter counts all of its memory. */
+static uint64_t word_growth_of_call(const struct kv_entry *entry, const struct call *call)
+{
+    (void)entry;
+    (void)call;
+    return 0;
+}
+
 static uint64_t chunk_growth(const struct kv_entry *entry, const struct call *call)
 {
     struct cuckoo header;
@@ -165,7 +180,7 @@ static uint64_t chunk_growth(const struct kv_entry *entry, const struct call *ca
 }
 
 /* A few copies of one item add a layer, so each item may allocate a page and the branches above it,
- * whatever the filter is like.  The two word_growth functions are therefore not needed. */
+ * whatever the filter is like. */
 static uint64_t growth(const struct kv_entry *entry, const struct call *call, uint64_t fresh_bytes)
 {
     (void)fresh_bytes;
@@ -192,5 +207,7 @@ const struct type_ops cuckoo_type_ops = {
     .rdb_bytes = sketch_rdb_bytes,
     .emit = emit,
     .is_emitted_whole = true,
+    .word_growth_of_value = word_growth_of_value,
+    .word_growth_of_call = word_growth_of_call,
     .growth = growth,
 };

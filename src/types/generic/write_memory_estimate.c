@@ -263,7 +263,7 @@ static struct growth of_type(const struct kv *kv, struct growth earlier, const s
         uint64_t word_bytes = word_bytes_at(&earlier, call->argv[1]);
         bool may_fill = word_bytes > 0 && (call->command->flags & COMMAND_MOVABLE_KEYS) != 0;
         growth.bytes = max_u64(bytes, may_fill ? sparse_array_memory_max(SKETCH_BYTES_MAX)
-                                               : (call->argc - 2) * word_bytes);
+                                               : max_u64(call->argc - 2, 1) * word_bytes);
         growth.filled_bytes = growth.bytes;
         note_shape(&growth, call->argv[1], ops->word_growth_of_call(entry, call));
     }

@@ -179,6 +179,21 @@ class Alone(sketch_twins.Case):
                                         ("CF.INSERT", "k", "ITEMS", *"aaaaa", *range(200_000))])
         self.assertIn("OOM", str(replies[-1])[:50])
 
+    def test_compactions_respect_maxmemory(self) -> None:
+        """Each compaction scatters the fingerprints of 64 KiB over 7 MiB of pages."""
+        self.addCleanup(self.call, "CONFIG", "SET", "maxmemory", 0)
+        self.call("CF.LOADCHUNK", "{k}", 1, header(8 * MIB, 2, layers=2))
+        cells = bytes(range(1, 256)) * 256
+        for layer in 0, 1:
+            self.call("CF.LOADCHUNK", "{k}", layer * 16 * MIB + len(cells) + 1, cells)
+        self.client.pipeline([("COPY", "{k}", f"{{k}}{n}") for n in range(20)])
+        self.call("CONFIG", "SET", "maxmemory", info(SERVER, "used_memory") + 16 * MIB)
+        compactions = [words for n in range(20) for words in (
+            ("RENAME", f"{{k}}{n}", f"{{k}}new{n}"), ("CF.COMPACT", f"{{k}}new{n}"))]
+        self.assertIn("OOM", str(self.client.pipeline([("MULTI",), *compactions, ("EXEC",)])[-1]))
+        self.call("CONFIG", "SET", "maxmemory", 1)
+        self.assertIn("OOM", str(self.call("CF.COMPACT", "{k}")))
+
     def test_redis_py(self) -> None:
         cf = self.enterContext(redis.Redis("127.0.0.1", SERVER.port)).cf()
         self.assertTrue(cf.create("k", 100, expansion=3, bucket_size=4, max_iterations=9))
