@@ -16,7 +16,8 @@ import sketch_twins
 import wire
 from bloom_model import module_value
 from sketch_twins import IN_SCRIPT, SEEDS, SERVER, Command, murmur2, spoiled
-from test_backup_restore import run
+from test_backup_restore import begin, run
+from test_standby import catch_up
 
 KEYS = ["a", "b", "{a}c"]
 ODD_ITEMS = [b"", b"\0", b"\0a", b"a\0b", b"\xff" * 65536]
@@ -85,6 +86,24 @@ class Alone(sketch_twins.Case):
         self.assertEqual(self.call("TOPK.INCRBY", "a", *words),
                          self.call(*IN_SCRIPT, "TOPK.INCRBY", "b", *words))
         self.assertEqual(self.call("DUMP", "a"), self.call("DUMP", "b"))
+
+    def test_a_standby_decays_alike(self) -> None:
+        rng = random.Random(5)
+        self.client.pipeline([("TOPK.RESERVE", "a", 9, 4, 2, 0.95),
+                              ("TOPK.ADD", "a", *skewed(rng, 99), *ODD_ITEMS)])
+        standby = self.enterContext(harness.Server())
+        tool = self.enterContext(
+            begin(standby.port, "import", "--follow", "--standby", f"127.0.0.1:{SERVER.port}"))
+        self.addCleanup(tool.kill)
+        self.assertTrue(any("all is here" in line for line in tool.stdout))
+        self.call("COPY", "a", "b")
+        for _ in range(60):
+            words = [word for item in skewed(rng, 5) + rng.sample(ODD_ITEMS, 1)
+                     for word in (item, rng.choice([0, 1, 1, 7, 500, -1]))]
+            self.call(*rng.choice([(), IN_SCRIPT]), "TOPK.INCRBY", rng.choice("ab"), *words)
+        catch_up(SERVER.port, standby.port)
+        for key in "ab":
+            self.assertTrue(standby.command("DUMP", key) == self.call("DUMP", key), key)
 
     def test_limits(self) -> None:
         self.assertEqual(self.call("TOPK.RESERVE", "k", 262144, 100, 100, 0.99999), b"OK")
@@ -174,6 +193,17 @@ class BesideTheModule(sketch_twins.Twins):
         status, *said = run(SERVER.port, "import", f"127.0.0.1:{self.real.port}")
         self.assertEqual((status, listed(self.client)), (0, listed(real)), said)
         self.assertIn("1 keys are equal", str(said))
+
+    def test_an_import_that_follows_is_exact(self) -> None:
+        real, rng = self.enterContext(wire.Client(self.real.port)), random.Random(6)
+        real.call("TOPK.RESERVE", "k", 9)
+        tool = self.enterContext(
+            begin(SERVER.port, "import", "--follow", f"127.0.0.1:{self.real.port}"))
+        self.addCleanup(tool.kill)
+        self.assertTrue(any("all is here" in line for line in tool.stdout))
+        for _ in range(3):
+            real.call("TOPK.ADD", "k", *skewed(rng, 99))
+            harness.await_true("the same list", lambda: listed(self.client) == listed(real))
 
     def test_replicas(self) -> None:
         after: list[Any] = [("TOPK.RESERVE", "b", 2, 3, 2, 1), ("TOPK.ADD", "a", *"xyyzw"),
