@@ -144,7 +144,7 @@ struct topk_entry topk_entry_at(const struct sketch *sketch, uint32_t position)
 
 void topk_entry_put(struct sketch *sketch, uint32_t position, struct topk_entry entry)
 {
-    uint32_t tag = entry.is_used != 0 ? entry.fingerprint | 1 : 0;
+    uint32_t tag = entry.span != 0 ? entry.fingerprint | 1 : 0;
     entry.slot ^= position;
     sketch_set_cell(sketch, ENTRIES, position, sizeof(entry), &entry);
     sketch_set_cell(sketch, TAGS, position, sizeof(tag), &tag);
@@ -173,7 +173,8 @@ static enum finding find(const struct sketch *sketch, struct slice item, uint32_
             if (load_u32(tags + i * sizeof(tag)) != tag || *out_position >= k) {
                 continue;
             }
-            if (slice_equal(sketch_text(sketch, topk_entry_at(sketch, *out_position).slot), item)) {
+            struct topk_entry entry = topk_entry_at(sketch, *out_position);
+            if (entry.span == item.size + 1 && slice_equal(sketch_text(sketch, entry.slot), item)) {
                 return FOUND;
             }
             if (++alike == TOPK_ALIKE_MAX) {
@@ -220,7 +221,7 @@ static enum topk_outcome admit(struct sketch *sketch, struct slice item, struct 
     entry.slot = least.slot;
     sketch_set_text(sketch, entry.slot, item);
     sink(sketch, 0, entry);
-    return least.is_used != 0 ? TOPK_EXPELLED : TOPK_COUNTED;
+    return least.span != 0 ? TOPK_EXPELLED : TOPK_COUNTED;
 }
 
 /* ── items ───────────────────────────────────────────────────────────────────────────────────── */
@@ -228,7 +229,8 @@ static enum topk_outcome admit(struct sketch *sketch, struct slice item, struct 
 enum topk_outcome topk_add(struct sketch *sketch, struct slice item, uint32_t increment,
                            struct buffer *expelled)
 {
-    struct topk_entry entry = { murmur_hash_32(item, FINGERPRINT_SEED), .is_used = 1 };
+    struct topk_entry entry = { murmur_hash_32(item, FINGERPRINT_SEED),
+                                .span = (uint32_t)item.size + 1 };
     uint32_t places[BATCH_ROWS], position = 0;
     for (uint32_t row = 0; row < topk_of(sketch)->depth; row += BATCH_ROWS) {
         for (uint32_t i = 0, count = locate(sketch, item, row, places); i < count; i++) {

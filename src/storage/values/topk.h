@@ -34,7 +34,9 @@ struct topk_entry {
     uint32_t fingerprint, count;
     /* The slot of the item's text.  It stays the same while the entry moves in the heap. */
     uint32_t slot;
-    uint32_t is_used;
+    /* 1 more than the size of the text, or 0 if the entry is not used.  Reading a text verifies all
+     * of it, so a search reads only those that are as long as its item. */
+    uint32_t span;
 };
 
 static inline struct topk *topk_of(const struct sketch *sketch)

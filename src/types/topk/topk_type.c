@@ -44,7 +44,8 @@ static bool entry_read(struct rdb_reader *reader, struct sketch *sketch, uint32_
     }
     sketch_set_text(sketch, position, text);
     topk_entry_put(sketch, position,
-                   (struct topk_entry){ saved->fingerprint, saved->count, position, .is_used = 1 });
+                   (struct topk_entry){ saved->fingerprint, saved->count, position,
+                                        .span = (uint32_t)text.size + 1 });
     return true;
 }
 
@@ -109,7 +110,7 @@ static uint64_t put_heap(struct buffer *out, const struct sketch *sketch, uint64
                 cursor == 0 && draws > 0 ? (uint64_t)DRAWS_MARK << TOPK_DRAWS_BITS | draws : 0;
             buffer_append(out, &saved, sizeof(saved));
         } else {
-            size_t zeros = entry.is_used != 0 && text.size == 0 ? 2 : 1;
+            size_t zeros = entry.span == 1 ? 2 : 1;
             rdb_put_bytes_head(out, text.size + zeros);
             buffer_append_slice(out, text);
             buffer_append(out, "\0", zeros);

@@ -3,6 +3,7 @@
  */
 #include "storage/values/topk.h"
 
+#include "base/memory_checksum.h"
 #include "base/murmur.h"
 #include "storage/values/sketch_encoding.h"
 #include "test.h"
@@ -86,7 +87,7 @@ TEST(the_list_ends_at_the_bound_of_texts)
 TEST(a_search_ends_after_a_few_items_of_its_fingerprint)
 {
     struct slice item = slice_from("item");
-    struct topk_entry alike = { murmur_hash_32(item, 1919), .is_used = 1 };
+    struct topk_entry alike = { murmur_hash_32(item, 1919), .span = 1 };
     struct sketch *sketch = sketch_new((struct topk){ 40, 8, 1, .decay = 1 });
     for (alike.slot = 1; alike.slot <= TOPK_ALIKE_MAX; alike.slot++) {
         topk_entry_put(sketch, alike.slot, alike);
@@ -94,6 +95,23 @@ TEST(a_search_ends_after_a_few_items_of_its_fingerprint)
     CHECK(topk_add(sketch, item, 5, NULL) == TOPK_COUNTED && !topk_has(sketch, item));
     topk_entry_put(sketch, 1, (struct topk_entry){ .slot = 1 });
     CHECK(topk_add(sketch, item, 5, NULL) == TOPK_COUNTED && topk_has(sketch, item));
+    sketch_free(sketch);
+}
+
+/* A short item has too few steps to pay for a long text.  Damage shows whether that is read. */
+TEST(a_search_reads_no_text_of_another_size)
+{
+    struct slice item = slice_from("item"), longer = slice_from("a longer text");
+    struct sketch *sketch = sketch_new((struct topk){ 1, 8, 1, .decay = 1 });
+    struct topk_entry alike = { murmur_hash_32(item, 1919), .span = (uint32_t)longer.size + 1 };
+    topk_entry_put(sketch, 0, alike);
+    sketch_set_text(sketch, 0, longer);
+    char *text = (char *)(uintptr_t)sketch_text(sketch, 0).data;
+    uint64_t broken = seals_broken;
+    *text ^= 1;
+    CHECK(!topk_has(sketch, item));
+    CHECK_EQ(seals_broken, broken);
+    *text ^= 1;
     sketch_free(sketch);
 }
 
