@@ -209,6 +209,8 @@ static void merge_store(struct command_ctx *ctx, struct merge *merge)
     size_t count = merge->centroids.size / sizeof(struct centroid);
     struct items value;
     struct sketch *sketch = sketch_to_replace(ctx, KV_TDIGEST, &value);
+    /* Redis drops the expiry, and the commands in its AOF rely on that. */
+    value.expire_ms = KV_NO_EXPIRY;
     if (sketch_create(ctx, &value, &empty,
                       ERROR("allocation of destination digest failed: the compression is at most "
                             "100000"))) {
