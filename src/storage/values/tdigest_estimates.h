@@ -11,7 +11,7 @@
 #include "storage/values/tdigest.h"
 
 /* The steps that tdigest_fraction or tdigest_value_at counts for (SKETCH_STEPS_MAX). */
-enum { TDIGEST_ESTIMATE_STEPS = 8 };
+enum { TDIGEST_ESTIMATE_STEPS = 32 };
 
 /* Returns the fraction of the values that are below `value`, plus half of those equal to it. */
 double tdigest_fraction(const struct sketch *sketch, double value);
