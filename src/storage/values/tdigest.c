@@ -31,7 +31,7 @@ struct tdigest_walk tdigest_walk_from(const struct sketch *sketch, uint32_t cent
     struct tdigest_walk walk = { .sketch = sketch, .centroids = centroids, .unmerged = unmerged };
     if (centroids < tdigest_of(sketch)->centroids) {
         walk.cell = sketch_cell(sketch, TDIGEST_CENTROIDS, centroids, sizeof(*walk.cell));
-        walk.start = centroids > 0 ? tdigest_cell_at(sketch, centroids - 1).end : 0;
+        walk.start = tdigest_weight_before(sketch, centroids);
     }
     if (unmerged < tdigest_of(sketch)->unmerged) {
         walk.value = sketch_cell(sketch, TDIGEST_UNMERGED, unmerged, sizeof(*walk.value));
@@ -128,17 +128,11 @@ static void compress(struct sketch *sketch)
     compressor_end(&state, sketch);
 }
 
-/* Maps doubles to integers of the same order.  Any two bit patterns differ in it, so the result of
- * a sort does not depend on the C library. */
-static uint64_t order_of(const void *number)
-{
-    uint64_t bits = load_u64(number);
-    return bits >> 63 != 0 ? ~bits : bits | UINT64_C(1) << 63;
-}
-
+/* Any two bit patterns differ here, so the result of a sort does not depend on the C library. */
 static int compare_values(const void *one, const void *other)
 {
-    return (order_of(one) > order_of(other)) - (order_of(one) < order_of(other));
+    uint64_t a = tdigest_order(*(const double *)one), b = tdigest_order(*(const double *)other);
+    return (a > b) - (a < b);
 }
 
 static int compare_centroids(const void *one, const void *other)

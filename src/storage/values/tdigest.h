@@ -66,7 +66,7 @@ uint64_t tdigest_add_steps(const struct tdigest *digest, uint64_t count);
 /* Adds the values of a TDIGEST_ADD record, which must not exceed TDIGEST_WEIGHT_MAX. */
 void tdigest_add(struct sketch *sketch, struct slice values);
 void tdigest_reset(struct sketch *sketch);
-/* Gives a new digest these centroids, which it sorts and overwrites.  The caller has set the
+/* Gives a new digest these centroids, which it sorts in place.  The caller has set the
  * header's weight and extremes. */
 void tdigest_fill(struct sketch *sketch, struct centroid *centroids, size_t count);
 
@@ -117,6 +117,11 @@ static inline struct tdigest_cell tdigest_cell_at(const struct sketch *sketch, u
     return *cell;
 }
 
+static inline double tdigest_weight_before(const struct sketch *sketch, uint32_t index)
+{
+    return index > 0 ? tdigest_cell_at(sketch, index - 1).end : 0;
+}
+
 static inline double tdigest_unmerged_at(const struct sketch *sketch, uint32_t index)
 {
     const double *value = sketch_cell(sketch, TDIGEST_UNMERGED, index, sizeof(*value));
@@ -125,6 +130,13 @@ static inline double tdigest_unmerged_at(const struct sketch *sketch, uint32_t i
 
 /* Counts the unmerged values below `bound`, or with `is_inclusive` those up to it. */
 uint32_t tdigest_unmerged_below(const struct sketch *sketch, double bound, bool is_inclusive);
+
+/* Maps doubles one to one onto integers of the same order. */
+static inline uint64_t tdigest_order(double number)
+{
+    uint64_t bits = load_u64(&number);
+    return bits >> 63 != 0 ? ~bits : bits | UINT64_C(1) << 63;
+}
 
 /* Returns the nearest number from `low` to `high`, and `low` for a NaN. */
 static inline double tdigest_clamp(double number, double low, double high)

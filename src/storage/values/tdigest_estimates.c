@@ -13,15 +13,10 @@ struct knot {
     double mean, middle, margin;
 };
 
-static double weight_before(const struct sketch *sketch, uint32_t index)
-{
-    return index > 0 ? tdigest_cell_at(sketch, index - 1).end : 0;
-}
-
 static struct knot knot_at(const struct sketch *sketch, uint32_t index)
 {
     struct tdigest_cell cell = tdigest_cell_at(sketch, index);
-    double weight = cell.end - weight_before(sketch, index);
+    double weight = cell.end - tdigest_weight_before(sketch, index);
     return (struct knot){ cell.mean, cell.end - weight / 2, weight == 1 ? 0.5 : 0 };
 }
 
@@ -69,8 +64,8 @@ static double merged_rank(const struct sketch *sketch, double value)
     uint32_t index = centroids_count(sketch, MEAN_BELOW, value);
     struct knot left = knot_before(sketch, index), right = knot_after(sketch, index);
     if (index < digest->centroids && right.mean == value) {
-        double start = weight_before(sketch, index);
-        double end = weight_before(sketch, centroids_count(sketch, MEAN_UP_TO, value));
+        double start = tdigest_weight_before(sketch, index);
+        double end = tdigest_weight_before(sketch, centroids_count(sketch, MEAN_UP_TO, value));
         return start + (end - start) / 2;
     }
     double from = left.middle + left.margin, to = right.middle - right.margin;

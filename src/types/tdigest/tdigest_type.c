@@ -5,7 +5,12 @@
  *               and unmerged weight; the means of the merged nodes, and then their weights
  *
  * The format has no place for unmerged values, but a standby needs them to compress as its source
- * does.  So they stand among the merged nodes, with a weight just above 1.  Redis cuts that to 1.
+ * does.  So they stand among the merged nodes, with a weight from 1 to 2.  Redis cuts that to 1.
+ *
+ * Redis interpolates between neighbouring nodes, so a value close to a heavy centroid would squeeze
+ * half of that centroid's weight into the gap.  Such a value is *moved* to the border between the
+ * centroids around it, where it bends nothing.  Its own bits lie in the lowest ones of the node's
+ * mean and weight.
  */
 #include "base/text.h"
 #include "storage/values/tdigest.h"
@@ -15,10 +20,23 @@
 
 #include <math.h>
 
-static const double unmerged_mark = 1 + 0x1p-52;
+/* The weight of an unmerged value, and the least weight of one that has been moved. */
+static const double unmerged_mark = 1 + 0x1p-52, moved_mark = 1.5;
+
+/* The weight of a moved value has its low bits.  The mean has the rest, so the means ascend. */
+enum { WEIGHT_BITS = 51, MEAN_MASK = (1 << (64 - WEIGHT_BITS)) - 1 };
 
 /* A double and its tag. */
 enum { FIELD_BYTES = 1 + sizeof(double) };
+
+/* The inverse of tdigest_order. */
+static double number_at(uint64_t order)
+{
+    uint64_t bits = order >> 63 != 0 ? order ^ UINT64_C(1) << 63 : ~order;
+    double number = 0;
+    memcpy(&number, &bits, sizeof(number));
+    return number;
+}
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
 
@@ -48,8 +66,14 @@ static bool nodes_read(struct rdb_reader *reader, uint64_t count, struct tdigest
     double last = digest->min;
     for (uint64_t i = 0; i < count; i++) {
         double mean = 0, weight = 0;
-        if (!rdb_take_double(&means, &mean) || !rdb_take_double(reader, &weight) ||
-            !(weight == unmerged_mark || is_count(weight))) {
+        if (!rdb_take_double(&means, &mean) || !rdb_take_double(reader, &weight)) {
+            return false;
+        }
+        if (weight >= moved_mark && weight < 2) {
+            mean = number_at(tdigest_order(mean) << WEIGHT_BITS |
+                             (tdigest_order(weight) - tdigest_order(moved_mark)));
+            weight = unmerged_mark;
+        } else if (weight != unmerged_mark && !is_count(weight)) {
             return false;
         }
         if (weight == 0) {
@@ -144,6 +168,31 @@ static void put_fields(struct buffer *out, const struct sketch *sketch)
     rdb_put_double(out, 0);
 }
 
+/* Returns the node for the unmerged value that the walk has just passed.  All values between two
+ * centroids are moved, or none: they stay if they outweigh the halves of those centroids. */
+static struct centroid unmerged_node(const struct tdigest_walk *walk, double value)
+{
+    const struct centroid in_place = { value, unmerged_mark };
+    if (walk->centroids == 0 || walk->cell == NULL) {
+        return in_place;
+    }
+    const struct sketch *sketch = walk->sketch;
+    struct tdigest_cell left = tdigest_cell_at(sketch, walk->centroids - 1), right = *walk->cell;
+    double start = tdigest_weight_before(sketch, walk->centroids - 1);
+    double share = (left.end - start) / (right.end - start);
+    uint64_t border = tdigest_order(left.mean * (1 - share) + right.mean * share) | MEAN_MASK;
+    uint32_t between = tdigest_unmerged_below(sketch, right.mean, /* is_inclusive= */ false) -
+                       tdigest_unmerged_below(sketch, left.mean, /* is_inclusive= */ false);
+    if (!(number_at(border - MEAN_MASK) > left.mean && number_at(border) < right.mean &&
+          2 * between < right.end - start)) {
+        return in_place;
+    }
+    uint64_t high = tdigest_order(value) >> WEIGHT_BITS;
+    uint64_t low = tdigest_order(value) - (high << WEIGHT_BITS);
+    return (struct centroid){ number_at(border - MEAN_MASK + high),
+                              number_at(tdigest_order(moved_mark) + low) };
+}
+
 /* The cursor has the walk's centroids in its upper half.  Its lower half is twice the walk's
  * unmerged values, plus 1 once the means are done. */
 static uint64_t put_nodes(struct buffer *out, const struct sketch *sketch, uint64_t cursor,
@@ -158,8 +207,8 @@ static uint64_t put_nodes(struct buffer *out, const struct sketch *sketch, uint6
         if (!tdigest_walk_next(&walk, &node)) {
             return is_at_weights ? 0 : 1;
         }
-        double weight = walk.unmerged > unmerged ? unmerged_mark : node.weight;
-        rdb_put_double(out, is_at_weights ? weight : node.mean);
+        node = walk.unmerged > unmerged ? unmerged_node(&walk, node.mean) : node;
+        rdb_put_double(out, is_at_weights ? node.weight : node.mean);
     }
     return (uint64_t)walk.centroids << 32 | (2 * walk.unmerged + is_at_weights);
 }

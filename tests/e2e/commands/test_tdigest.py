@@ -6,6 +6,7 @@ import bisect
 import math
 import pathlib
 import random
+import signal
 import statistics
 import struct
 import sys
@@ -14,11 +15,13 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 import e2e_path  # noqa: F401
+import cluster
 import harness
 import sketch_twins
 import wire
 from sketch_twins import IN_SCRIPT, SEEDS, SERVER, Command, spoiled
-from test_backup_restore import run
+from test_backup_restore import begin, run
+from test_standby import catch_up
 
 KEYS = ["a", "b", "{a}c", "d"]
 HUGE = sys.float_info.max
@@ -138,6 +141,39 @@ class Alone(sketch_twins.Case):
                         before)
             self.assertEqual(self.call("DUMP", "k"), self.call("DUMP", "whole"), seed)
 
+    def test_dumps_keep_every_bit_of_unmerged_values(self) -> None:
+        for seed in SEEDS:
+            rng = random.Random(seed)
+            for scale in 5e-324, 1e-318, 2 ** -45, 1, HUGE / 1001:
+                offset = rng.choice([0, 1, -1]) if scale > 1e-99 else 0
+                values = [offset + rng.uniform(-1000, 1000) * scale for _ in range(2099)]
+                load(self.client, "k", 100, values)
+                self.assertEqual(
+                    self.call("RESTORE", "copy", 0, self.call("DUMP", "k"), "REPLACE"), b"OK")
+                self.assertEqual(*(self.client.pipeline([("DUMP", key), *questions(key, values)])
+                                   for key in ("copy", "k")))
+
+    def test_merges_across_groups_reach_a_standby(self) -> None:
+        nodes = self.enterContext(cluster.Quick(3, "--partitions", "16", groups=4))
+        standby = self.enterContext(harness.Server("--partitions", "16"))
+        applier = self.enterContext(
+            begin(standby.port, "import", "--follow", "--standby", f"127.0.0.1:{nodes[0].port}"))
+        self.addCleanup(applier.kill)
+        clients = [self.enterContext(wire.Client(one.port)) for one in (nodes[1], standby)]
+        rng, keys = random.Random(1), [f"k{n}" for n in range(8)]
+        commands: list[Command] = [("TDIGEST.CREATE", key) for key in keys]
+        for _ in range(3):
+            for key in rng.choices(keys, k=12):
+                commands += [(*rng.choice([(), IN_SCRIPT]), *words) for words in (
+                    ("TDIGEST.MERGE", key, 3, *rng.sample(keys, 3)),
+                    ("TDIGEST.ADD", key, *sample("normal", rng.randrange(1, 300), len(commands))))]
+                commands += [("COPY", key, rng.choice(keys), "REPLACE")]
+            self.assertEqual(clients[0].pipeline(commands), self.client.pipeline(commands))
+            catch_up(nodes[0].port, standby.port)
+            commands = [("DUMP", key) for key in keys]
+            for client in clients:
+                self.assertEqual(client.pipeline(commands), self.client.pipeline(commands))
+
     def test_huge_values_do_not_overflow(self) -> None:
         rng = random.Random(1)
         load(self.client, "k", 5, [rng.choice([-HUGE, HUGE, HUGE / 3]) for _ in range(3000)])
@@ -159,6 +195,7 @@ class Alone(sketch_twins.Case):
         load(self.client, "k", 100000, range(20000))
         self.assertIn("merge fewer", str(self.call("TDIGEST.MERGE", "sum", 53, *"k" * 53)))
         self.assertIn("too much work", str(self.call("TDIGEST.ADD", "k", *[1] * 300000)))
+        self.assertIn("too much work", str(self.call("TDIGEST.QUANTILE", "k", *[1] * 131073)))
 
     def test_only_a_digest_that_cannot_fit_is_refused(self) -> None:
         with harness.Server("--maxmemory", "8mb") as server, wire.Client(server.port) as client:
@@ -255,6 +292,35 @@ class BesideTheModule(sketch_twins.Twins):
             self.assertEqual(self.theirs.call("TDIGEST.ADD", "k", *values[7050:]), b"OK")
             self.assertEqual(self.theirs.call("TDIGEST.RANK", "k", 99), [8050])
         self.assertLess(max(errors(self.theirs, "k", values)), 0.02)
+
+    def test_unmerged_values_do_not_bend_its_estimates(self) -> None:
+        for shape in "uniform", "normal", "rising":
+            for compression, count in (100, 2050), (100, 20005), (100, 20090), (1000, 50210):
+                values = sample(shape, count)
+                load(self.client, "k", compression, values)
+                self.theirs.call("RESTORE", "k", 0, self.call("DUMP", "k"), "REPLACE")
+                with self.subTest(shape, compression=compression, count=count):
+                    self.assertLess(max(errors(self.theirs, "k", values)),
+                                    1.5 * max(errors(self.client, "k", values)) + 5 / count)
+
+    def test_import_follows_it(self) -> None:
+        load(self.theirs, "a", 100, [1])
+        load(self.theirs, "b", 500, [2, 3])
+        self.theirs.call("EXPIRE", "b", 10000)
+        follower = self.enterContext(
+            begin(SERVER.port, "import", "--follow", f"127.0.0.1:{self.real.port}"))
+        self.addCleanup(follower.kill)
+        self.assertIn("follows", follower.stdout.readline() + follower.stdout.readline())
+        self.theirs.pipeline([
+            ("TDIGEST.RESET", "a"), ("TDIGEST.ADD", "a", 0.1, 7), ("TDIGEST.ADD", "a", 9, "x"),
+            ("TDIGEST.CREATE", "c"), (*IN_SCRIPT, "TDIGEST.ADD", "c", 4, 5),
+            ("TDIGEST.MERGE", "b", 2, "a", "c"), ("SET", "mark", 1)])
+        harness.await_true("the mark", lambda: self.call("GET", "mark") is not None)
+        self.agree([words for key in "abc"
+                    for words in (("TDIGEST.BYRANK", key, *range(8)), ("TTL", key))],
+                   lambda words, reply: reply if words[0] == "TTL" else by_value(words, reply))
+        follower.send_signal(signal.SIGINT)
+        self.assertEqual(follower.communicate(timeout=harness.WAIT_S)[1], "")
 
     def test_estimates_are_no_worse(self) -> None:
         for shape in SHAPES:
