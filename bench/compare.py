@@ -25,6 +25,7 @@ slices.
   changes   a consumer of the stream of changes, and a point-in-time restore
   bloom     Bloom filters: CPU time beside SADD, bytes logged, accuracy, memory, and pauses
   sketches  count-min, cuckoo, top-k and t-digest: CPU time beside the module in $REDISBLOOM
+  series    time series: CPU time, memory and pauses beside the module in $REDISTIMESERIES
   json      JSON documents beside strings: CPU time, memory, bytes of a change, and pauses
   search    search beside hnswlib, faiss and RediSearch; search_bench.py runs single rows
   tier      five times more data than memory; tier_bench.py runs single parts
@@ -58,6 +59,7 @@ import command_bench
 import json_bench
 import pages_bench
 import search_bench
+import series_bench
 import servers
 import tier_bench
 import waits_bench
@@ -448,6 +450,10 @@ def sketches(run: Run) -> None:
     sketch_bench.measure(run.slices)
 
 
+def series(run: Run) -> None:
+    series_bench.measure(1_000_000)
+
+
 def json(run: Run) -> None:
     json_bench.measure(run.keys, run.slices)
 
@@ -473,7 +479,8 @@ def summary(run: Run) -> None:
 
 PARTS = {part.__name__: part for part in (strings, types, latency, memory, three, unlogged, idle,
                                           mixed, scripts, zones, pages, threads, applications,
-                                          changes, bloom, sketches, json, search, tier, summary)}
+                                          changes, bloom, sketches, series, json, search, tier,
+                                          summary)}
 
 
 def main() -> None:

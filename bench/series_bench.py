@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Time series on a standalone node, beside Redis's module with its log: CPU time, memory, pauses.
 
-    REDIS_SERVER=redis-server REDISTIMESERIES=redistimeseries.so bench/series_bench.py [SAMPLES]
+    REDIS_8_SERVER=redis-server REDISTIMESERIES=redistimeseries.so bench/series_bench.py [SAMPLES]
 """
 import os
 import random
@@ -103,11 +103,15 @@ def pause(node: Server, key: str) -> None:
 
 
 def measure(samples: int) -> None:
+    if "REDISTIMESERIES" not in os.environ or "REDIS_8_SERVER" not in os.environ:
+        print("series: $REDIS_8_SERVER and $REDISTIMESERIES have to name Redis and its module")
+        return
+    cores = os.sched_getaffinity(0)
     with tempfile.TemporaryDirectory() as ours, tempfile.TemporaryDirectory() as theirs:
         nodes = [servers.minidb(ours, "--appendfsync", "everysec"),
                  servers.redis("--save", "", "--appendonly", "yes", "--auto-aof-rewrite-percentage",
                                "0", "--loadmodule", os.environ["REDISTIMESERIES"],
-                               directory=theirs)]
+                               directory=theirs, program=os.environ["REDIS_8_SERVER"])]
         os.sched_setaffinity(0, {int(servers.LOAD_CORE)})
         try:
             for has_rules in False, True:
@@ -120,6 +124,7 @@ def measure(samples: int) -> None:
             for node in nodes:
                 pause(node, "two decimal places")
         finally:
+            os.sched_setaffinity(0, cores)
             for node in nodes:
                 node.process.kill()
                 node.process.wait()
