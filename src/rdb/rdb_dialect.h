@@ -39,9 +39,9 @@ struct rdb_dialect {
     bool has_server_table;
     /* A mask of RDB_REDIS and RDB_VALKEY that says whose modules the server has loaded. */
     unsigned modules;
-    /* True if last-use times and the states of random generators are left out, because otherwise
-     * equal values can differ in them.  Only digests set this. */
-    bool omits_times;
+    /* True if the bytes are only compared, so that they omit what a good copy need not keep, such
+     * as last-use times and the states of random generators. */
+    bool is_for_comparison;
 };
 
 /* The RDB dialect that our own DUMP and READOUT commands write. */

@@ -32,7 +32,7 @@ bool load_digest(const struct rdb_record *record, uint64_t after_ms, struct rdb_
     struct buffer part = { 0 };
     uint64_t cursor = 0;
     bool is_read = rdb_load(&loaded, &reader, form) == RDB_OK;
-    dialect.omits_times = true;
+    dialect.is_for_comparison = true;
     if (is_read && record_is_series(record)) {
         /* Redis's DUMP has no rules. */
         struct series series = series_of(loaded.items.large);

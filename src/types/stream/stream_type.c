@@ -549,7 +549,8 @@ static void put_consumers(struct buffer *out, const struct items_large *stream,
         struct stream_pending pending = { 0 };
         uint64_t count = stream_pending_count(stream, group, consumer.number, pending.id);
         rdb_put_string(out, name);
-        buffer_append(out, &consumer.seen_ms, dialect->omits_times ? 0 : sizeof(consumer.seen_ms));
+        buffer_append(out, &consumer.seen_ms,
+                      dialect->is_for_comparison ? 0 : sizeof(consumer.seen_ms));
         rdb_put_length(out, count);
         struct stream_pendings pendings;
         stream_pendings(stream, group, consumer.number, pending.id, &pendings);
@@ -576,7 +577,7 @@ static void put_group(struct buffer *out, const struct items_large *stream, stru
     while (stream_pendings_next(&pendings, &pending)) {
         put_id_bytes(out, pending.id);
         buffer_append(out, &pending.delivered_ms,
-                      dialect->omits_times ? 0 : sizeof(pending.delivered_ms));
+                      dialect->is_for_comparison ? 0 : sizeof(pending.delivered_ms));
         rdb_put_length(out, pending.times);
     }
     put_consumers(out, stream, group, dialect);

@@ -196,7 +196,7 @@ static struct centroid unmerged_node(const struct tdigest_walk *walk, double val
 /* The cursor has the walk's centroids in its upper half.  Its lower half is twice the walk's
  * unmerged values, plus 1 once the means are done. */
 static uint64_t put_nodes(struct buffer *out, const struct sketch *sketch, uint64_t cursor,
-                          size_t bytes)
+                          size_t bytes, bool has_marks)
 {
     bool is_at_weights = cursor % 2 != 0;
     struct tdigest_walk walk =
@@ -208,9 +208,22 @@ static uint64_t put_nodes(struct buffer *out, const struct sketch *sketch, uint6
             return is_at_weights ? 0 : 1;
         }
         node = walk.unmerged > unmerged ? unmerged_node(&walk, node.mean) : node;
+        node.weight = has_marks ? node.weight : floor(node.weight);
         rdb_put_double(out, is_at_weights ? node.weight : node.mean);
     }
     return (uint64_t)walk.centroids << 32 | (2 * walk.unmerged + is_at_weights);
+}
+
+static uint64_t put_marked_nodes(struct buffer *out, const struct sketch *sketch, uint64_t cursor,
+                                 size_t bytes)
+{
+    return put_nodes(out, sketch, cursor, bytes, /* has_marks= */ true);
+}
+
+static uint64_t put_plain_nodes(struct buffer *out, const struct sketch *sketch, uint64_t cursor,
+                                size_t bytes)
+{
+    return put_nodes(out, sketch, cursor, bytes, /* has_marks= */ false);
 }
 
 static bool emit_new(const struct sketch *sketch, struct emitter *out)
@@ -242,16 +255,18 @@ static void emit_record(const struct sketch_record *record, struct emitter *out)
 static const struct sketch_writer writer = {
     .module = RDB_MODULE_TDIGEST,
     .put_fields = put_fields,
-    .put_rest = put_nodes,
+    .put_rest = put_marked_nodes,
     .emit_new = emit_new,
     .emit_record = emit_record,
 };
 
+/* A comparison leaves out the marks, because a copy in Redis does not keep them. */
 static uint64_t rdb_write(struct buffer *out, const struct items *value, uint64_t cursor,
                           size_t bytes, const struct rdb_dialect *dialect)
 {
-    (void)dialect;
-    return sketch_rdb_write(&writer, out, value, cursor, bytes);
+    struct sketch_writer chosen = writer;
+    chosen.put_rest = dialect->is_for_comparison ? put_plain_nodes : put_marked_nodes;
+    return sketch_rdb_write(&chosen, out, value, cursor, bytes);
 }
 
 static uint64_t rdb_bytes(const struct items *value)

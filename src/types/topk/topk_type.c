@@ -170,7 +170,7 @@ static uint64_t rdb_write(struct buffer *out, const struct items *value, uint64_
                           size_t bytes, const struct rdb_dialect *dialect)
 {
     struct sketch_writer chosen = writer;
-    chosen.put_rest = dialect->omits_times ? put_heap_alone : put_heap_with_draws;
+    chosen.put_rest = dialect->is_for_comparison ? put_heap_alone : put_heap_with_draws;
     return sketch_rdb_write(&chosen, out, value, cursor, bytes);
 }
 

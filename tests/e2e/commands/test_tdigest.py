@@ -303,6 +303,14 @@ class BesideTheModule(sketch_twins.Twins):
                     self.assertLess(max(errors(self.theirs, "k", values)),
                                     1.5 * max(errors(self.client, "k", values)) + 5 / count)
 
+    def test_an_import_into_it_compares_equal(self) -> None:
+        self.call("TDIGEST.CREATE", "empty")
+        for count in 1, 3, 1000, 20090:
+            load(self.client, f"k{count}", 100, sample("normal", count))
+        status, *said = run(self.real.port, "import", f"127.0.0.1:{SERVER.port}")
+        self.assertEqual(status, 0, said)
+        self.assertIn("5 keys are equal", "".join(said))
+
     def test_import_follows_it(self) -> None:
         load(self.theirs, "a", 100, [1])
         load(self.theirs, "b", 500, [2, 3])
