@@ -76,7 +76,8 @@ BY_HAND = {
     "json.strappend": 'KEY $..* "x"',
     "restore": "KEY 0 PAYLOAD REPLACE",
     "tdigest.trimmed_mean": "KEY 0.1 0.9",
-    "ts.createrule": "KEY missing AGGREGATION sum 10",
+    "ts.createrule": "KEY compaction AGGREGATION sum 10",
+    "ts.deleterule": "KEY compaction",
     "xcfgset": "KEY IDMP-DURATION 10",
     "xgroup|create": "KEY new 0",
     "xsetid": "KEY 9-0",
@@ -168,6 +169,10 @@ class Groups(harness.TestCase):
         for name, arguments in commands.items():
             calls = calls_of(name, arguments, random.Random(name), payload)
             self.fill()
+            if name in ("ts.createrule", "ts.deleterule"):
+                self.client.call("TS.CREATE", "compaction")
+            if name == "ts.deleterule":
+                self.client.call(*"TS.CREATERULE series:large compaction AGGREGATION sum 9".split())
             if name == "ft.info":
                 self.client.call("FT.CREATE", 1, "PREFIX", 1, "none:", "SCHEMA", "n", "NUMERIC")
             are_good = self.client.call(

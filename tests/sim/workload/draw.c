@@ -423,7 +423,8 @@ bool row_is_drawn(const struct command *command)
         (command->flags & COMMAND_SCRIPT) != 0 ||
         strcmp(command_container(command)->group, "search") == 0 ||
         is_listed(" exec watch readout redeliver script|cache script|touch script|revision "
-                  "script|suspend script|resume ts._step ts._peek ",
+                  "script|suspend script|resume ts._step ts._peek ts.queryindex ts.mget ts.mrange "
+                  "ts.mrevrange ",
                   name) ||
         strcmp(command_container(command)->name, "standby") == 0 ||
         command_subcommand_at(command, 0) != NULL;

@@ -26,7 +26,8 @@ OPTIONS = ("--cold-value-size", "1", "--appendfsync", "everysec")
 MEMORY = "/dev/shm"         # where a snapshot costs no sync
 MEMORY_BYTES_MIN = 1 << 30
 COUNTERS = re.compile(r"\n(unsaved_bytes|cold_loads|cold_reads_\w+):(\d+)")
-# They need values of keys that they do not name.  A script is put back for a few of those.
+# They need values of keys that they do not name, as does a read of a series with LATEST.  A script
+# is put back for a few of those.
 MAY_BLOCK = {"DEBUG", "EVAL", "SORT", "SORT_RO", "SWAPDB"}
 # Of all values.  On members only this is judged, since a leader reads on the spot for another
 # node's blocking command.
@@ -106,7 +107,8 @@ class Target(wire.Tcp):
         print(f"values read back: {loads}, {blocking} with the loop blocked, at: {counts}")
         faults = [f"{name} has read with the loop blocked: {calls[:3]}"[:600]
                   for name, calls in self.blocked.items()
-                  if name not in MAY_BLOCK and not self.is_member]
+                  if name not in MAY_BLOCK and not self.is_member
+                  and not all(b"LATEST" in words for call in calls for words in call)]
         if loads_min > 0 and sum(blocking) > sum(loads) * BLOCKING_SHARE_MAX:
             faults.append("too many reads have blocked the loop")
         if min(loads) < loads_min:

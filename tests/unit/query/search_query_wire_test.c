@@ -51,7 +51,8 @@ static void check_call(enum round_kind kind)
                                argv,
                                { { 5 } },
                                VERSION_NEWEST,
-                               { UINT64_C(1) << 52, 1000, true, slice_from("user") } };
+                               { UINT64_C(1) << 52, 1000, true, slice_from("user") },
+                               0 };
     struct query_call read;
     struct command_args args = { 0 };
     struct buffer bytes = { 0 }, again = { 0 };
