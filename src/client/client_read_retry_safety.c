@@ -13,7 +13,7 @@ static const char reads_of_keys[] =
     " bf.card bf.debug bf.exists bf.info bf.mexists bf.scandump bitcount bitfield_ro bitpos digest"
     " cf.count cf.debug cf.exists cf.info cf.mexists cf.scandump"
     " cms.info cms.query"
-    " ts.get ts.info ts.range ts.revrange"
+    " ts._peek ts.get ts.info ts.range ts.revrange"
     " topk.count topk.info topk.list topk.query"
     " dump exists expiretime geodist geohash geopos georadius_ro georadiusbymember_ro geosearch get"
     " getbit getrange getv hexists hexpiretime hget hgetall hkeys hlen hmget hpexpiretime hpttl"
@@ -28,7 +28,8 @@ static const char reads_of_keys[] =
     " zscore zunion ";
 static const char reads_of_any[] = " dbsize eval_ro evalsha_ro fcall_ro ft._dump ft._list"
                                    " ft.aggregate ft.cursor ft.info ft.search ft.tagvals keys"
-                                   " randomkey readout scan sort_ro ";
+                                   " randomkey readout scan sort_ro ts.mget ts.mrange"
+                                   " ts.mrevrange ts.queryindex ";
 static const char reads_unless_stored[] = " georadius georadiusbymember sort ";
 static const char no_writes[] = " echo info ping publish spublish time watch ";
 static const char writes_of_any[] =
