@@ -63,8 +63,8 @@ static void labels_run(struct series_words words, struct slice input, const stru
         return;
     }
     (void)label_filter_matches(&query.filter, input, NULL);
-    struct slice partials[] = { buffer_slice(&own), input };
-    for (uint32_t count = 1; count <= 2; count++) {
+    struct slice partials[] = { buffer_slice(&own), input, input };
+    for (uint32_t count = 1; count <= ARRAY_COUNT(partials); count += 2) {
         struct reply reply;
         reply_begin_kept(&reply, &out);
         if (label_result_reply(&query, partials, count, (struct label_reader){ may_read, NULL },

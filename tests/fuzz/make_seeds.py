@@ -347,6 +347,14 @@ def make_files():
 def make_series():
     write("series", "buckets", b"AGGREGATION twa,std.s,last 70 EMPTY FILTER_BY_VALUE 0 9 COUNT 9 ")
     write("series", "options", b"RETENTION 9 IGNORE 1 2 CHUNK_SIZE 48 LABELS a b 1.5e3 ")
+    # The key of this partial result is also the query.  The size chooses the command.
+    for at, key in enumerate((
+            b"a=(x,y) b!= ", b"SELECTED_LABELS a FILTER a=x ",
+            b"WITHLABELS FILTER a=x GROUPBY a REDUCE avg ",
+            b"COUNT 2 AGGREGATION max 5 SELECTED_LABELS a FILTER a=x GROUPBY a REDUCE min ")):
+        key += b"x" * ((at - len(key) - 26) % 4)
+        write("series", f"labels-{at}",
+              bytes([len(key)]) + key + b"\4\1a\1x" + struct.pack("<IQd", 16, 5, 1.5))
     write("series", "chunk", bytes([2, 20, 0, 20, 1, 2, 2, 0, 1, 9]))
     with harness.Server("--partitions", "16") as server, wire_client(server) as client:
         for key in "COMPRESSED", "UNCOMPRESSED":
