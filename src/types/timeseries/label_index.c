@@ -10,6 +10,9 @@
  *
  * So an append costs one lookup in `numbers`.  Hashes may collide, because a search checks the
  * labels of each series that it finds.
+ *
+ * A change of the index cannot pause, so a series with very many labels has a single posting, for
+ * the empty name and value.  Every search checks those series too.
  */
 #include "types/timeseries/label_index.h"
 
@@ -21,7 +24,7 @@
 #include "storage/kv/kv_disk_tier.h"
 #include "storage/kv/kv_entry.h"
 
-enum { SCAN_KEYS = 128, RECLAIMED_NODES = 2048 };
+enum { SCAN_KEYS = 128, RECLAIMED_NODES = 2048, POSTED_LABELS_MAX = 256 };
 /* The costs of scanning a key and of using a tree once, in the units of pace_spend. */
 enum { KEY_COST = 32, LOOKUP_COST = 64 };
 
@@ -74,11 +77,22 @@ static void forget(struct label_index *index, struct partition_labels *own)
     *own = (struct partition_labels){ empty, empty, empty, .resets = own->resets + 1 };
 }
 
+/* Returns the encoded labels for which a series with these has postings. */
+static struct wire posted_labels(struct slice labels)
+{
+    struct wire in = wire_of(labels);
+    uint32_t count = 0;
+    for (struct series_label label; count <= POSTED_LABELS_MAX && series_label_next(&in, &label);) {
+        count += 1;
+    }
+    return wire_of(count <= POSTED_LABELS_MAX ? labels : slice_make("\0\0", 2));
+}
+
 static void postings_change(struct label_index *index, struct partition_labels *own,
                             const struct tree_item *series, bool adds)
 {
     struct slice number = slice_make(&series->order, sizeof(series->order));
-    struct wire labels = wire_of(series->value);
+    struct wire labels = posted_labels(series->value);
     for (struct series_label label; series_label_next(&labels, &label);) {
         uint64_t term = term_of(index, database_of(series->key), label.name, label.value);
         if (adds) {
@@ -264,34 +278,40 @@ struct finder {
     struct tree series, postings;
 };
 
-/* Returns the number of postings of the condition's values, and appends their series' numbers to
- * `numbers` unless it is NULL. */
+/* Returns the number of postings of a label, and appends their series' numbers to `numbers` unless
+ * it is NULL. */
+static uint64_t postings_of_label(const struct finder *finder, struct slice name,
+                                  struct slice value, struct buffer *numbers)
+{
+    uint64_t term = term_of(finder->index, finder->search->database, name, value), count = 0;
+    uint64_t rank = tree_rank(&finder->postings, term, nothing);
+    if (numbers == NULL) {
+        return tree_rank(&finder->postings, term + 1, nothing) - rank;
+    }
+    struct tree_walk walk;
+    tree_walk_begin(&walk, &finder->postings, rank);
+    for (struct tree_item row;
+         tree_next(&walk, &row) && row.order == term && row.key.size == sizeof(uint64_t) &&
+         pace_spend(finder->search->pace, sizeof(uint64_t));
+         count++) {
+        buffer_append_slice(numbers, row.key);
+    }
+    return count;
+}
+
+/* Does the same for all values of a condition. */
 static uint64_t postings_of(const struct finder *finder, const struct label_condition *condition,
                             struct buffer *numbers)
 {
     const struct label_search *search = finder->search;
     const struct slice *values = search->filter->values;
     uint64_t total = 0;
-    for (uint32_t i = condition->first; i < condition->first + condition->count; i++) {
-        if (!pace_spend(search->pace, LOOKUP_COST + condition->name.size + values[i].size)) {
-            break;
-        }
-        if (i > condition->first && slice_equal(values[i], values[i - 1])) {
-            continue;
-        }
-        uint64_t term = term_of(finder->index, search->database, condition->name, values[i]);
-        uint64_t rank = tree_rank(&finder->postings, term, nothing);
-        if (numbers == NULL) {
-            total += tree_rank(&finder->postings, term + 1, nothing) - rank;
-            continue;
-        }
-        struct tree_walk walk;
-        tree_walk_begin(&walk, &finder->postings, rank);
-        for (struct tree_item row;
-             tree_next(&walk, &row) && row.order == term && row.key.size == sizeof(uint64_t) &&
-             pace_spend(search->pace, sizeof(uint64_t));
-             total++) {
-            buffer_append_slice(numbers, row.key);
+    for (uint32_t i = condition->first;
+         i < condition->first + condition->count &&
+         pace_spend(search->pace, LOOKUP_COST + condition->name.size + values[i].size);
+         i++) {
+        if (i == condition->first || !slice_equal(values[i], values[i - 1])) {
+            total += postings_of_label(finder, condition->name, values[i], numbers);
         }
     }
     return total;
@@ -321,6 +341,7 @@ static void find(const struct finder *finder, struct buffer *keys)
     const struct label_search *search = finder->search;
     CLEANUP(buffer_free) struct buffer found = { 0 };
     uint64_t count = postings_of(finder, narrowest(finder), &found);
+    count += postings_of_label(finder, nothing, nothing, &found);
     uint64_t *numbers = (void *)found.data;
     if (count > 1) {
         sort_numbers(numbers, count, search->pace);

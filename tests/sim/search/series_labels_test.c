@@ -1,6 +1,6 @@
 /*
- * series_labels_test.c — queries by labels while nodes are cut off, crash, lag or are repaired
- * (request/exec/query/series_subquery.c).
+ * series_labels_test.c — queries by labels while nodes are cut off, crash, lag or are repaired,
+ * and while partitions move (request/exec/query/series_subquery.c).
  */
 #include "support/search_cluster.h"
 
@@ -10,7 +10,7 @@
     "EVAL \"for i = 1, " #count " do redis.call('TS.ADD', 's' .. i, 1, 1, 'LABELS', 'a', 'x') "    \
     "end return 1\" 0"
 #define COUNT_SERIES "TS.MRANGE - + FILTER a=x GROUPBY a REDUCE count"
-#define COUNTED(count) "*1\r\n*3\r\n$3\r\na=x\r\n*0\r\n*1\r\n*2\r\n:1\r\n+" #count "\r\n"
+#define COUNTED(count) "*1\r\n*3\r\n$3\r\na=x\r\n*0\r\n*1\r\n*2\r\n:1\r\n+" count "\r\n"
 
 /* k has the label a=old, and every node has found it. */
 static struct several labelled(uint64_t seed, uint32_t count, const char *groups)
@@ -74,8 +74,50 @@ TEST(a_part_is_asked_again_if_its_node_is_lost)
         turn(nodes.world);
     }
     cut_off(&nodes, nodes.leader);
-    CHECK(begins(heard(nodes.outsider, 20000), COUNTED(3000)));
+    CHECK(begins(heard(nodes.outsider, 20000), COUNTED("3000")));
     several_free(&nodes);
+}
+
+/* Each query has to find a series that its node's index may never have seen being written. */
+TEST(answers_are_whole_while_groups_split_move_and_merge)
+{
+    struct several nodes = labelled(12, 4, "1");
+    uint32_t count = 0;
+    char line[64];
+    for (uint32_t i = 0; i < 4; i++) {
+        uint64_t replacements = nodes.outsider->minidb->shard.keyspace.replacements;
+        CHECK(
+            begins(ASK(nodes.leader, "CONFIG", "SET", "CLUSTER", "groups", i % 2 == 0 ? "8" : "1"),
+                   "+OK"));
+        for (uint32_t n = 0; n < 300; n++) {
+            (void)snprintf(line, sizeof(line), "TS.ADD s%u 1 1 LABELS a x", ++count);
+            CHECK(begins(say(nodes.machines[n / 4 % nodes.count], line), ":1"));
+            (void)snprintf(line, sizeof(line), COUNTED("%u"), count);
+            CHECK(begins(say(nodes.machines[n % nodes.count], COUNT_SERIES), line));
+            wait_ms(&nodes, n / 3);
+        }
+        CHECK_EQ(nodes.leader->minidb->shard.consensus->count - 1, i % 2 == 0 ? 8 : 1);
+        CHECK(i > 0 || nodes.outsider->minidb->shard.keyspace.replacements > replacements);
+    }
+    several_free(&nodes);
+}
+
+TEST(a_series_with_very_many_labels_is_found_without_a_posting_for_each)
+{
+    struct machine *machine = lone_new();
+    CHECK(begins(say(machine, "EVAL \"local t = {} for i = 1, 6000 do t[i] = i end "
+                              "return redis.call('TS.CREATE', 'k', 'LABELS', unpack(t))\" 0"),
+                 "+OK"));
+    CHECK(begins(say(machine, "TS.CREATE few LABELS 5999 6000"), "+OK"));
+    CHECK(begins(say(machine, "TS.QUERYINDEX 5999=6000"), "*2\r\n"));
+    CHECK(begins(say(machine, "TS.QUERYINDEX 5999=6000 1=2"), "*1\r\n$1\r\nk\r\n"));
+    CHECK(begins(say(machine, "TS.QUERYINDEX 1=3"), "*0\r\n"));
+    /* The labels themselves take 29 kB. */
+    CHECK(label_index_bytes(queries_on(machine)->labels) < 50000);
+    CHECK(begins(say(machine, "TS.ALTER k LABELS 1 3"), "+OK"));
+    CHECK(begins(say(machine, "TS.QUERYINDEX 1=3"), "*1\r\n"));
+    CHECK(begins(say(machine, "TS.QUERYINDEX 1=2"), "*0\r\n"));
+    machine_free(machine);
 }
 
 TEST(writes_during_the_build_are_indexed_and_a_flush_frees_the_index)
@@ -93,7 +135,7 @@ TEST(writes_during_the_build_are_indexed_and_a_flush_frees_the_index)
     CHECK(begins(say(machine, "EVAL \"for i = 1, 1000 do redis.call('TS.ALTER', 's' .. i, "
                               "'LABELS', 'a', 'y') end return 1\" 0"),
                  ":1"));
-    CHECK(begins(say(machine, COUNT_SERIES), COUNTED(3000)));
+    CHECK(begins(say(machine, COUNT_SERIES), COUNTED("3000")));
     CHECK(begins(say(machine, "TS.QUERYINDEX a=y"), "*1000\r\n"));
     CHECK(label_index_bytes(queries_on(machine)->labels) > 100000);
     CHECK(begins(say(machine, "FLUSHALL"), "+OK"));
