@@ -15,9 +15,12 @@
 #include "services/script/caller_identity_encode.h"
 #include "services/table.h"
 
-static bool looks_at_all(const struct command *command)
+/* A query by labels that has too few arguments is left out, because command_check would take its
+ * database for one. */
+static bool looks_at_all(const struct command *command, uint32_t argc)
 {
-    return (command->flags & (COMMAND_KEYSPACE | COMMAND_SCRIPT)) != 0;
+    return (command->flags & (COMMAND_KEYSPACE | COMMAND_SCRIPT)) != 0 ||
+           (command->run == ts_query_command && command_arity_ok(command, argc));
 }
 
 /* Returns true if a request in database 0 needs no rewriting of its arguments. */
@@ -37,7 +40,8 @@ __attribute__((noinline)) static bool stays(const struct host *host, const struc
             return false;
         }
     }
-    return !looks_at_all(command) || !database_is_marked(request->argv[request->argc - 1]);
+    return !looks_at_all(command, request->argc) ||
+           !database_is_marked(request->argv[request->argc - 1]);
 }
 
 static void mark_key(struct arena *arena, uint32_t database, struct slice *key)
@@ -51,7 +55,7 @@ static uint32_t add_scope(struct arena *arena, const struct command *command, ui
                           struct slice caller, uint32_t argc, struct slice *argv)
 {
     size_t caller_size = (command->flags & COMMAND_SCRIPT) != 0 ? caller.size : 0;
-    if (!looks_at_all(command) ||
+    if (!looks_at_all(command, argc) ||
         (caller_size == 0 && !database_must_mark(database, argv[argc - 1]))) {
         return argc;
     }

@@ -17,7 +17,6 @@
  *
  * Read next: services/transaction/cmd_transaction.c.
  */
-#include "request/exec/query/queries.h"
 #include "request/front/front_internal.h"
 #include "services/admin/target_node_clause.h"
 
@@ -249,16 +248,8 @@ static bool add_call(struct dispatch *dispatch, const struct request *request,
     exec->effect |= call_effect(call);
     exec->needs_forecast |= forecast_is_needed(command, call->argc);
     exec->needs_check |= !call_is_sound(call);
-    /* A query by labels has no key to tell its database, and each SELECT is gone when it runs. */
-    bool needs_scope = UNLIKELY(queries_are_by_labels(command));
-    words_add_number(&exec->words, call->argc + needs_scope);
+    words_add_number(&exec->words, call->argc);
     words_add_all(&exec->words, call->argc, call->argv);
-    if (needs_scope) {
-        char mark[DATABASE_PREFIX_BYTES_MAX];
-        uint32_t database = request_database(request);
-        (void)database_mark(mark, database);
-        words_add_copy(&exec->words, slice_make(mark, database_prefix_size(database)));
-    }
     return true;
 }
 

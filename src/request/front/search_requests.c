@@ -180,11 +180,7 @@ static void add_call(struct search_task *task, const struct call *call)
 
 static void search_begin(struct search_task *task, const struct call *call)
 {
-    uint32_t database = 0, argc = queries_are_by_labels(call->command)
-                                      ? command_scope(call->argc, call->argv, &database)
-                                      : call->argc;
-    struct request search = step_of(task, argc, call->argv);
-    search.in_database = database + 1;
+    struct request search = step_of(task, call->argc, call->argv);
     queries_add(task->dispatch->front->queries, &search);
 }
 
@@ -530,7 +526,8 @@ static bool needs_check(const struct dispatch *dispatch, struct conn *conn, cons
 
 static bool is_in_database_0(const struct request *request)
 {
-    return request_database(request) == 0;
+    return (request->in_database != 0 ? request->in_database - 1 : conn_database(request->conn)) ==
+           0;
 }
 
 /* Rejects an FT.CREATE outside database 0, or on key prefixes that the user may not read, and

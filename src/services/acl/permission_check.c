@@ -235,7 +235,8 @@ static bool runs_in_allowed_database(const struct acl_table *table,
     if (id == COMMAND_ID_swapdb || (call->command->flags & COMMAND_PUBSUB) != 0) {
         return true;
     }
-    if ((call->command->flags & (COMMAND_KEYSPACE | COMMAND_SCRIPT)) != 0) {
+    if ((call->command->flags & (COMMAND_KEYSPACE | COMMAND_SCRIPT)) != 0 ||
+        call->command->run == ts_query_command) {
         uint32_t database = 0;
         (void)command_scope(call->argc, call->argv, &database);
         return has_database(selector, database);

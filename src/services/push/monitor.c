@@ -50,12 +50,8 @@ static void line_write(struct buffer *out, const struct call *call, uint32_t dat
     const struct command *command = call->command;
     const struct slice *key = command_first_key(command, call->argc, call->argv);
     uint32_t argc = call->argc;
-    if (command->run == ts_query_command) {
-        /* It names its database only within a transaction. */
-        uint32_t named = 0;
-        argc = command_scope(argc, call->argv, &named);
-        database = argc < call->argc ? named : database;
-    } else if ((command->flags & (COMMAND_KEYSPACE | COMMAND_SCRIPT)) != 0) {
+    if ((command->flags & (COMMAND_KEYSPACE | COMMAND_SCRIPT)) != 0 ||
+        command->run == ts_query_command) {
         argc = command_scope(argc, call->argv, &database);
     } else if (key != NULL) {
         database = database_of(*key);

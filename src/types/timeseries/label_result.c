@@ -154,13 +154,18 @@ static bool is_later_by_name(const struct found *a, const struct found *b)
     return (order != 0 ? order : slice_compare(a->name, b->name)) > 0;
 }
 
+static size_t sifting_cost(const struct found *found)
+{
+    return HEAP_COST + found->group.size + found->name.size;
+}
+
 /* This is a heapsort, because that can pause. */
 static void sort_by_name(struct found **all, size_t count, struct pace *pace)
 {
-    for (size_t i = count / 2; i-- > 0 && pace_spend(pace, HEAP_COST + all[i]->name.size);) {
+    for (size_t i = count / 2; i-- > 0 && pace_spend(pace, sifting_cost(all[i]));) {
         sift_down(all, count, i, is_later_by_name);
     }
-    while (count > 1 && pace_spend(pace, 4 * (HEAP_COST + all[0]->name.size))) {
+    while (count > 1 && pace_spend(pace, 4 * sifting_cost(all[0]))) {
         struct found *last = all[0];
         all[0] = all[--count];
         all[count] = last;
@@ -200,6 +205,7 @@ static bool is_equal_nocase(struct slice a, struct slice b)
     return a.size == b.size && at == a.size;
 }
 
+/* The reply is left incomplete only if may_go_on has failed. */
 static void reply_labels(const struct merge *merge, struct slice labels)
 {
     struct series_words selected = merge->query->selected;
@@ -208,7 +214,7 @@ static void reply_labels(const struct merge *merge, struct slice labels)
         return;
     }
     reply_named(merge->reply, selected.count);
-    for (uint32_t i = 0; i < selected.count; i++) {
+    for (uint32_t i = 0; i < selected.count && may_go_on(merge, labels.size); i++) {
         struct wire in = wire_of(labels);
         struct series_label label;
         bool is_there = false;
@@ -221,7 +227,6 @@ static void reply_labels(const struct merge *merge, struct slice labels)
         } else {
             reply_null(merge->reply);
         }
-        (void)pace_spend(merge->budget.pace, labels.size);
     }
 }
 

@@ -2,6 +2,7 @@
 """Queries of time series by their labels: beside brute force, on one node and across groups, and
 beside Redis's module if REDISTIMESERIES names it."""
 
+import json
 import os
 import random
 import unittest
@@ -225,6 +226,61 @@ class OneNode(Case):
             self.assertEqual(user.call("TS.MGET", "FILTER", "name=mine"), [[b"mine", [], []]])
             for query in ("TS.MGET FILTER a=x", "TS.MRANGE - + FILTER a=x GROUPBY a REDUCE sum"):
                 self.assertIn("NOPERM", str(user.call(*query.split())))
+
+    def test_a_user_of_another_database_learns_nothing(self) -> None:
+        self.call("TS.CREATE", "k", "LABELS", "a", "x")
+        self.call("ACL", "SETUSER", "tenant", "on", "nopass", "~*", "+@all", "db=1",
+                  "(db=0 ~* +exists)")
+        with wire.Client(SERVER.port) as user:
+            self.assertEqual(user.call("AUTH", "tenant", "any"), b"OK")
+            for query in "TS.QUERYINDEX a=x", "TS.MGET FILTER a=x", "TS.MRANGE - + FILTER a=y":
+                self.assertIn("NOPERM", str(user.call(*query.split())))
+            self.assertEqual(user.pipeline([line.split() for line in (
+                "MULTI", "SELECT 1", "TS.CREATE own LABELS a x", "TS.QUERYINDEX a=x", "EXEC",
+                "TS.QUERYINDEX a=x")])[-2:], [[b"OK", b"OK", [b"own"]], [b"own"]])
+
+    def test_a_request_in_json_names_its_database(self) -> None:
+        self.client.pipeline([line.split() for line in (
+            "SELECT 1", "TS.CREATE one LABELS a x", "SELECT 2", "TS.CREATE two LABELS a x")])
+        client = self.enterContext(wire.Client(SERVER.port))
+        query = ["TS.QUERYINDEX", "a=x"]
+        for request, wanted in (({"args": query}, ["one"]),
+                                ({"multi": [query, ["SELECT", 2], query]},
+                                 [["one"], "OK", ["two"]])):
+            client.send(json.dumps({**request, "db": 1}).encode() + b"\n")
+            self.assertEqual(json.loads(client.file.readline())["data"], wanted)
+
+    def test_the_database_is_no_argument(self) -> None:
+        monitor = self.enterContext(wire.Client(SERVER.port))
+        self.assertEqual(monitor.call("MONITOR"), b"OK")
+        query = ("TS.QUERYINDEX", "a=x")
+        self.client.pipeline([("SELECT", 3), query, ("MULTI",), ("SELECT", 4), query, ("EXEC",)])
+        lines = (line for line in iter(monitor.file.readline, b"") if b"QUERYINDEX" in line)
+        for database in 3, 4:
+            self.assertRegex(next(lines), rb'\[%d \S+\] "TS.QUERYINDEX" "a=x"\r\n' % database)
+        self.assertIn("wrong number", str(self.call("TS.QUERYINDEX")))
+
+    def test_an_earlier_cluster_version_has_no_queries(self) -> None:
+        server = self.enterContext(harness.Server(*OPTIONS, "--initial-cluster-version", "0.7"))
+        client = self.enterContext(wire.Client(server.port))
+        query = ("TS.QUERYINDEX", "a=x")
+        self.assertIn("0.8", str(client.call(*query)))
+        self.assertIn("0.8", str(client.pipeline([("MULTI",), query, ("EXEC",)])))
+
+    def test_the_sources_of_a_group_are_not_repeated_beyond_the_bound(self) -> None:
+        server = self.enterContext(harness.Server(*OPTIONS, "--maxmemory-clients", "16mb"))
+        call = self.enterContext(wire.Client(server.port)).call
+        for n in range(80):
+            call("TS.CREATE", f"{n:60000}", "LABELS", "a", "x")
+
+        def peak_kb() -> int:
+            with open(f"/proc/{server.process.pid}/status") as status:
+                return int(status.read().split("VmHWM:")[1].split()[0])
+        before = peak_kb()
+        self.assertIn("the result is too large", str(call(
+            "TS.MRANGE", "-", "+", "SELECTED_LABELS", *["__source__"] * 50, "FILTER", "a=x",
+            "GROUPBY", "a", "REDUCE", "sum")))
+        self.assertLess(peak_kb() - before, 150000)     # all fifty would take 240 MB
 
     def test_a_result_is_bounded(self) -> None:
         server = self.enterContext(harness.Server(*OPTIONS, "--maxmemory-clients", "16mb"))

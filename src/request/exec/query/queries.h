@@ -53,12 +53,6 @@ static inline bool queries_are_for(const struct command *command)
     return command->run == ft_query_command || queries_are_by_labels(command);
 }
 
-/* Returns the database in which a client's request runs. */
-static inline uint32_t request_database(const struct request *request)
-{
-    return request->in_database != 0 ? request->in_database - 1 : conn_database(request->conn);
-}
-
 /* Starts a client's search request, which must have a reply target, and answers it now or later.
  * Until then the request counts in conn_order.queries.
  *

@@ -51,6 +51,7 @@ struct query {
     /* The cluster version at the time when the request was parsed. */
     uint8_t version;
     bool is_denied;
+    /* The database of a query by labels. */
     uint32_t database;
     struct buffer statistics;
     struct scatter scatter;
@@ -404,6 +405,7 @@ static bool start_by_labels(struct query *query)
 {
     struct request *request = query->request;
     query->version = query->queries->shard->keyspace.cluster_version;
+    request->argc = command_scope(request->argc, request->argv, &query->database);
     query->by_labels = mem_alloc(sizeof(*query->by_labels));
     const char *error = label_query_read(request->argc, request->argv, query->by_labels);
     if (error != NULL) {
@@ -694,7 +696,6 @@ void queries_add(struct queries *queries, const struct request *request)
     query->queries = queries;
     query->request = request_copy(request);
     query->cursor = cursor;
-    query->database = request_database(request);
     query->began_ms = query->stepped_ms = shard->timer_ms;
     list_push(&queries->all, &query->in_all);
     queries->count++;
