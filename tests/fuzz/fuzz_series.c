@@ -1,11 +1,12 @@
 /*
  * fuzz_series.c — any bytes as a chunk of a time series, as samples to compress, as a diff of its
- * rows, and as the options of a range.  Samples come back bit for bit, and rows that contradict
+ * rows, as its rules, and as the options of a range.  Samples come back bit for bit, and rows that contradict
  * each other can still be read and changed.  fuzz_rdb.c covers the RDB encoding.
  */
 #include "base/assert.h"
 #include "base/memory_checksum.h"
 #include "types/timeseries/label_result.h"
+#include "types/timeseries/series_compaction.h"
 #include "types/timeseries/series_scan.h"
 
 enum { WORDS_MAX = 32, STEPS_MAX = 2000 };
@@ -39,6 +40,54 @@ static void samples_take(struct slice input, struct series *series)
         compress(&batch);
         (void)series_delete(series, batch.times[batch.count / 3], batch.times[batch.count / 2]);
     }
+}
+
+/* Gives the series a rule whose stored words are the input's, and then adds and deletes samples.
+ * The series is its own destination, as forged links can make it. */
+static void rules_run(struct slice input, struct series *series)
+{
+    CLEANUP(buffer_free) struct buffer links = { 0 };
+    CLEANUP(buffer_free) struct buffer changes = { 0 };
+    struct wire in = wire_of(input);
+    uint64_t words[9];
+    for (uint32_t i = 0; i < ARRAY_COUNT(words); i++) {
+        words[i] = wire_number(&in);
+    }
+    series_links_begin(&links, &input);
+    buffer_append_sized(&links, slice_from("destination"));
+    buffer_append_sized(&links, slice_make(words, sizeof(words)));
+    struct slice chosen = series_links_are_valid(input) ? input : buffer_slice(&links);
+    if (!series_links_are_valid(chosen)) {
+        return;
+    }
+    series_links_set(series, chosen);
+    for (uint32_t i = 0; i < WORDS_MAX && in.left.size > 0 && !in.has_failed; i++) {
+        uint64_t time = wire_number(&in) & SERIES_TIME_MAX, number = wire_number(&in);
+        uint64_t newest = series->newest;
+        double value = number % 2 == 0 ? (double)number : series_value_of(number);
+        struct series_sample sample = { time, isnan(value) ? NAN : value };
+        changes.size = 0;
+        if (number % 5 != 0) {
+            enum series_outcome outcome = series_add(series, sample, SERIES_KEEP_LAST);
+            (void)series_compact_sample(series, sample, outcome, &changes);
+        } else if (series_compaction_allows_deletion(series, time)) {
+            (void)series_delete(series, time, number & SERIES_TIME_MAX);
+            (void)series_compact_deletion(series, time, number & SERIES_TIME_MAX, newest, &changes);
+        }
+        for (struct wire each = wire_of(buffer_slice(&changes)); each.left.size > 0;) {
+            struct series_change change;
+            (void)wire_text(&each);
+            memcpy(&change, wire_bytes(&each, sizeof(change)).data, sizeof(change));
+            (void)series_change_apply(series, change);
+        }
+        struct series_rule rule;
+        if (series_rule_at(series, 0, &rule)) {
+            (void)!series_rule_open_bucket(&rule, &sample);
+        }
+    }
+    links.size = 0;
+    series_links_get(series, &links);
+    ASSERT(series_links_are_valid(buffer_slice(&links)));
 }
 
 static bool may_read(void *context, struct slice key)
@@ -121,6 +170,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     series = series_of(value.large);
     samples_take(input, &series);
+    rules_run(input, &series);
     query_run(input, &series);
     items_drop(&value);
     while (tree_reclaim(&heap, UINT32_MAX)) {

@@ -355,6 +355,7 @@ def make_series():
         key += b"x" * ((at - len(key) - 26) % 4)
         write("series", f"labels-{at}",
               bytes([len(key)]) + key + b"\4\1a\1x" + struct.pack("<IQd", 16, 5, 1.5))
+    write("series", "rule", bytes([10, 3, 0, 12, 0, 0, 0, 0, 0, 4, 2, 25, 4, 7, 6, 2, 20]))
     write("series", "chunk", bytes([2, 20, 0, 20, 1, 2, 2, 0, 1, 9]))
     with harness.Server("--partitions", "16") as server, wire_client(server) as client:
         for key in "COMPRESSED", "UNCOMPRESSED":
