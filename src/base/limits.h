@@ -569,6 +569,7 @@ enum { UNIX_SOCKET_PATH_BYTES_MAX = 107 };
 enum {
     SERIES_LABELS_BYTES_MAX = 256 << 10, /* of one series: they are one row */
     SERIES_RULES_MAX = 1024,             /* of one source: each sample visits them all */
+    SERIES_CHANGES_BYTES_MAX = 16 << 20, /* that one step collects: samples times rules */
     SERIES_EMPTY_BUCKETS_MAX = 1 << 22,  /* of one range: two samples can span 2^63 */
     SERIES_SHOWN_CHUNKS_MAX = 4096,      /* by TS.INFO DEBUG: some milliseconds */
     SERIES_FILTER_VALUES_MAX = 1 << 15,  /* of one query, and its conditions: sorted at once */

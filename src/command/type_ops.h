@@ -82,8 +82,9 @@ struct type_ops {
      * whose writes never do that. */
     enum repetition (*repetition)(const struct call *call);
 
-    /* The pointer is NULL for types whose values never name other keys. */
-    enum links (*links)(const struct kv_entry *entry);
+    /* Sets `out_name` to one of the other keys, if there is any.  The pointer is NULL for types
+     * whose values never name other keys. */
+    enum links (*links)(const struct kv_entry *entry, struct slice *out_name);
 };
 
 #define TYPE(ID, id, ...) extern const struct type_ops id##_type_ops;

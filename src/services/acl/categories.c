@@ -127,6 +127,8 @@ static const struct {
     { " migrate ", 1u << ACL_KEYSPACE | 1u << ACL_WRITE | 1u << ACL_DANGEROUS, 0 },
     /* minidb's own, which show keys of any name, or what INFO shows */
     { " readout stats verify merkle|root merkle|tree merkle|diff ", 1u << ACL_DANGEROUS, 0 },
+    /* They reach the links of a time series as RESTORE does, past the rights on other commands. */
+    { " ts._step ts._peek ", 1u << ACL_DANGEROUS, 0 },
     { " verify merkle|root merkle|tree merkle|diff ", 1u << ACL_ADMIN, 1u << ACL_BLOCKING },
     { " standby|apply standby|begin standby|claim standby|promote standby|raise "
       "standby|room standby|status ",

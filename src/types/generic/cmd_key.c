@@ -5,6 +5,7 @@
  *
  * Read next: cmd_expire.c, cmd_keyspace.c.
  */
+#include "base/compare.h"
 #include "base/mem.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
@@ -49,13 +50,17 @@ void type_command(struct command_ctx *ctx)
 static const struct kv_entry *rename_source(struct command_ctx *ctx)
 {
     const struct kv_entry *entry = db_peek(ctx, ctx->argv[1]);
+    struct slice other;
     if (entry == NULL) {
         reply_error(ctx->reply, "ERR no such key");
-    } else if (value_links(entry) != LINKS_NONE && !slice_equal(ctx->argv[1], ctx->argv[2]) &&
+    } else if (value_links(entry, &other) != LINKS_NONE &&
+               !slice_equal(ctx->argv[1], ctx->argv[2]) &&
                !slice_begins(database_bare(ctx->argv[1]), UNFINISHED_KEY_PREFIX)) {
         /* The other end would keep the old name.  It knows an unfinished key by the new one. */
-        reply_error(ctx->reply, "ERR a key with a compaction rule cannot be renamed; run "
-                                "TS.DELETERULE first");
+        reply_errorf(ctx->reply,
+                     "ERR a key with a compaction rule cannot be renamed; run TS.DELETERULE for it "
+                     "and '%.*s' first",
+                     (int)min_u64(other.size, 128), other.data);
         return NULL;
     }
     return entry;

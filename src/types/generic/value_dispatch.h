@@ -11,11 +11,18 @@ struct command_ctx;
 const struct type_ops *type_ops_of(enum kv_type type);
 
 /* Returns the links of an entry, which may be NULL, but not a stub. */
-static inline enum links value_links(const struct kv_entry *entry)
+static inline enum links value_links(const struct kv_entry *entry, struct slice *out_name)
 {
     const struct type_ops *ops = entry != NULL ? type_ops_of(kv_entry_type(entry)) : NULL;
-    return ops != NULL && ops->links != NULL ? ops->links(entry) : LINKS_NONE;
+    return ops != NULL && ops->links != NULL ? ops->links(entry, out_name) : LINKS_NONE;
 }
+
+static inline bool value_writes_follow_links(const struct kv_entry *entry)
+{
+    struct slice name;
+    return value_links(entry, &name) == LINKS_FOLLOWED_BY_WRITES;
+}
+
 const char *encoding_name(const struct keyspace *keyspace, const struct kv_entry *entry);
 
 /* Reads a non-string RDB value into `items`, an empty value of the form's type.  If `items` is

@@ -204,7 +204,11 @@ static void add_many(struct command_ctx *ctx, struct buffer *outbox)
 {
     reply_array(ctx->reply, (ctx->argc - 1) / 3);
     for (uint32_t at = 1; at + 2 < ctx->argc; at += 3) {
-        add(ctx, at, /* options= */ NULL, outbox);
+        if (outbox != NULL && outbox->size > SERIES_CHANGES_BYTES_MAX) {
+            reply_error(ctx->reply, "ERR TSDB: too many buckets for one command across groups");
+        } else {
+            add(ctx, at, /* options= */ NULL, outbox);
+        }
     }
 }
 

@@ -304,6 +304,13 @@ static uint32_t changes_apply(struct series *series, struct slice changes, bool 
     return closed;
 }
 
+/* Only a client's request is prepared.  RUN would let it run a command that its user is denied, and
+ * lose the buckets. */
+int ts_step_prepare(struct command_ctx *ctx)
+{
+    return series_refuses(ctx, args_is(ctx, 2, "links") ? NULL : bad_step);
+}
+
 void ts_step_command(struct command_ctx *ctx)
 {
     if (args_is(ctx, 2, "run")) {

@@ -7,16 +7,18 @@
 #include "types/timeseries/series_emit.h"
 #include "types/timeseries/series_rdb.h"
 
-static enum links links_of(const struct kv_entry *entry)
+static enum links links_of(const struct kv_entry *entry, struct slice *out_name)
 {
     struct series series = { .large = kv_entry_large(entry) };
-    struct slice source;
+    struct series_rule rule;
     if (series.large == NULL || tree_count(&series.large->members) == 1) {
         return LINKS_NONE;
     }
-    return series_rules_count(&series) > 0   ? LINKS_FOLLOWED_BY_WRITES
-           : series_source(&series, &source) ? LINKS_PASSIVE
-                                             : LINKS_NONE;
+    if (series_rule_at(&series, 0, &rule)) {
+        *out_name = rule.destination;
+        return LINKS_FOLLOWED_BY_WRITES;
+    }
+    return series_source(&series, out_name) ? LINKS_PASSIVE : LINKS_NONE;
 }
 
 const struct type_ops timeseries_type_ops = {

@@ -105,6 +105,18 @@ class OneNode(Case):
                   [30, b"3"], b"OK", b"OK", None)
         self.says("SET b text; TS.ADD c 90 1; GET b", 90, b"text")
 
+    def test_rename_names_the_half_that_is_hidden(self) -> None:
+        self.says(RULE + "COPY b c; DEL b", 1)
+        self.assertIn("'b'", repr(self.call("RENAME", "a", "x")))
+        self.assertIn("'a'", repr(self.call("RENAME", "c", "x")))
+
+    def test_a_client_takes_no_steps(self) -> None:
+        self.addCleanup(self.call, "ACL", "DELUSER", "sensor")
+        self.says(RULE + "TS.ADD a 1 1; TS._STEP a RUN TS.DEL a - +; MULTI;"
+                  "TS._STEP a RUN TS.ADD a 10 1; EXEC; TS.RANGE a - +", [None], [[1, b"1"]])
+        self.says("ACL SETUSER sensor on nopass ~* +@all -@dangerous; AUTH sensor x;"
+                  "TS._STEP a LINKS \0; TS._PEEK a; AUTH default x", None, None, b"OK")
+
     def test_a_rule_stays_in_its_database(self) -> None:
         self.says(RULE + "SELECT 3;" + RULE + "TS.MADD a 1 5 a 10 1; SWAPDB 3 4; SELECT 4;"
                   "TS.ADD a 20 1; TS.RANGE b - +; SELECT 0; TS.RANGE b - + LATEST",
@@ -165,6 +177,29 @@ class OneNode(Case):
         self.says("TS.RANGE b - +; TS.RANGE c - +", [[0, b"1"]], [])
 
 
+class OnDisk(Case):
+    def test_either_end_is_read_from_disk(self) -> None:
+        for groups in 1, 4:
+            with cluster.Quick(3, *OPTIONS, "--max-data", "1gb", groups=groups) as nodes:
+                self.run_cold([self.enterContext(wire.Client(node.port)) for node in nodes.nodes])
+
+    def run_cold(self, clients: list[wire.Client]) -> None:
+        def cold(*words: Any) -> Any:
+            self.assertGreater(sum(client.call("DEBUG", "UNLOAD") for client in clients
+                                   if client.call("SAVE") == b"OK"), 0)
+            clients.append(clients.pop(0))
+            return clients[0].call(*words)
+        rules = {f"to{n}": ("sum", 10, 0) for n in range(3)}
+        clients[0].pipeline(create("k", rules))
+        clients[0].pipeline([("TS.ALTER", key, "LABELS", "a", "p" * 500) for key in ("k", *rules)])
+        for at, key in zip((10, 20, 30), rules):
+            self.assertEqual(cold("TS.ADD", "k", at, 1), at)
+            self.assertEqual(cold("TS.RANGE", key, "-", "+", "LATEST"),
+                             [[start, b"1"] for start in range(10, at + 1, 10)])
+            self.assertEqual(figures(cold("TS.INFO", key))[b"sourceKey"], b"k")
+        self.assertIsInstance(cold("RENAME", "k", "{k}x"), wire.Error)
+
+
 class Groups(Case):
     def setUp(self) -> None:
         self.nodes = self.enterContext(cluster.Quick(3, *OPTIONS, groups=4))
@@ -208,6 +243,17 @@ class Groups(Case):
             for key in keys:
                 self.assertEqual(copy.call("DUMP", key), self.call("DUMP", key), key)
             keys += self.random_writes(self.clients, seed, 15 * (3 - seed))
+
+    def test_the_buckets_of_one_command_are_bounded(self) -> None:
+        """Each bucket carries its destination's name, and all of them wait in memory."""
+        rules = {str(n) * 60000: ("sum", 1, 0) for n in range(6)}
+        self.client.pipeline(create("k", rules))
+        replies = self.call("TS.MADD", *(x for at in range(200) for x in ("k", at, 1)))
+        taken = [at for at in replies if isinstance(at, int)]
+        self.assertIn("too many buckets", repr(replies[-1]))
+        for key in "k", *rules:
+            self.assertEqual(self.call("TS.RANGE", key, "-", "+", "LATEST"),
+                             [[at, b"1"] for at in taken])
 
     def test_long_series_stay_where_they_are(self) -> None:
         def traffic() -> int:

@@ -23,9 +23,8 @@ static bool stays_unlinked(const struct shard *shard, const struct replica *repl
     uint64_t broken = seals_broken;
     const struct kv_entry *entry =
         kv_peek_head(keyspace->partitions[partition], key, keyspace_hash(keyspace, key));
-    return entry == NULL ||
-           (!kv_entry_is_stub(entry) && kv_entry_flaw(entry) == 0 &&
-            value_links(entry) != LINKS_FOLLOWED_BY_WRITES && seals_broken == broken);
+    return entry == NULL || (!kv_entry_is_stub(entry) && kv_entry_flaw(entry) == 0 &&
+                             !value_writes_follow_links(entry) && seals_broken == broken);
 }
 
 /* Logs a write with COMMAND_LINKS as a command of one partition, if it needs no overlay and need

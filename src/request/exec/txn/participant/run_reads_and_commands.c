@@ -372,7 +372,7 @@ static bool run_call(struct running *running, const struct operation *operation)
         ctx.effects->writer = events_writer(rest);
     }
     if (UNLIKELY(writes_one_key_or_links(ctx.command)) &&
-        value_links(db_look(&ctx, ctx.argv[1])) == LINKS_FOLLOWED_BY_WRITES) {
+        value_writes_follow_links(db_look(&ctx, ctx.argv[1]))) {
         running->error = txn_linked;
         return false;
     }
