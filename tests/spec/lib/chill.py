@@ -108,7 +108,7 @@ class Target(wire.Tcp):
         faults = [f"{name} has read with the loop blocked: {calls[:3]}"[:600]
                   for name, calls in self.blocked.items()
                   if name not in MAY_BLOCK and not self.is_member
-                  and not all(b"LATEST" in words for call in calls for words in call)]
+                  and not all(b"LATEST" in argv for argv in calls)]
         if loads_min > 0 and sum(blocking) > sum(loads) * BLOCKING_SHARE_MAX:
             faults.append("too many reads have blocked the loop")
         if min(loads) < loads_min:

@@ -15,6 +15,9 @@ static const struct form forms[] = {
     { KV_STREAM, 0, 0 }, { KV_STREAM, 3, 20 }, { KV_STREAM, 2000, 100 }, { KV_STREAM, 2, 200000 },
     { KV_BLOOM, 3, 20 }, { KV_BLOOM, 2, 5000 }, { KV_BLOOM, 800, 200 },
     { KV_JSON, 1, 20 }, { KV_JSON, 1, 2000 }, { KV_JSON, 5, 1000 }, { KV_JSON, 200, 1000 },
+    { KV_CUCKOO, 3, 20 }, { KV_CUCKOO, 800, 20 }, { KV_CMS, 3, 20 }, { KV_CMS, 800, 200 },
+    { KV_TOPK, 3, 20 }, { KV_TOPK, 400, 200 }, { KV_TDIGEST, 3, 20 }, { KV_TDIGEST, 800, 20 },
+    { KV_TIMESERIES, 3, 20 }, { KV_TIMESERIES, 200, 1000 },
 };
 /* clang-format on */
 

@@ -189,7 +189,7 @@ TEST(a_type_of_later_times)
     const char *detail = NULL;
     uint64_t parts = 0;
     CHECK_EQ(snapshot_block_check_load(kv, body, 1, &parts, &detail), SNAPSHOT_GOOD);
-    bytes[0] = 9;
+    bytes[0] = KV_TYPES;
     CHECK_EQ(snapshot_block_check_load(kv, body, 1, &parts, &detail), SNAPSHOT_TOO_NEW);
     CHECK(!snapshot_block_load(kv, body, 1));
     bytes[0] = 64;

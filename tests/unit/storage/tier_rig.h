@@ -6,6 +6,7 @@
 #pragma once
 
 #include "base/assert.h"
+#include "base/compare.h"
 #include "base/hash.h"
 #include "base/large_value_thresholds.h"
 #include "base/memory_checksum.h"
@@ -13,10 +14,15 @@
 #include "fake_disk.h"
 #include "storage/kv/kv_cold_value_stub.h"
 #include "storage/kv/kv_digest.h"
+#include "storage/series/series_samples.h"
 #include "storage/snapshot/cold_value_file.h"
 #include "storage/snapshot/snapshot_format.h"
 #include "storage/values/bloom_encoding.h"
+#include "storage/values/cms.h"
+#include "storage/values/cuckoo.h"
 #include "storage/values/stream.h"
+#include "storage/values/tdigest.h"
+#include "storage/values/topk.h"
 #include "test.h"
 
 #define XXH_INLINE_ALL /* for its secret */
@@ -96,6 +102,26 @@ static inline void row_add(struct items_large *large, struct slice text)
     buffer_free(&piece);
 }
 
+/* The first change of each kind of sketch adds to it.  Eight digits are a double for a t-digest. */
+static inline void sketch_add(struct sketch *sketch, struct slice text)
+{
+    enum kv_type type = sketch->large.type;
+    text.size = type == KV_TOPK ? min_u64(text.size, SKETCH_TEXT_BYTES_MAX) : text.size;
+    text.size = type == KV_TDIGEST ? sizeof(double) : text.size;
+    struct sketch_record record = { SKETCH_FIRST_CHANGE, type == KV_CMS || type == KV_TOPK, text };
+    CHECK(sketch_kind_of(type)->apply(sketch, &record));
+    sketch_seal(sketch);
+}
+
+static inline void samples_add(struct series series, struct slice text)
+{
+    for (size_t at = 0; at + sizeof(double) <= min_u64(text.size, 2000); at += sizeof(double)) {
+        struct series_sample sample = { series.newest + 1, 0 };
+        memcpy(&sample.value, text.data + at, sizeof(double));
+        (void)series_add(&series, sample, SERIES_BLOCK);
+    }
+}
+
 static inline void large_add(struct items_large *large, struct slice text)
 {
     if (large->type == KV_STREAM) {
@@ -105,10 +131,27 @@ static inline void large_add(struct items_large *large, struct slice text)
         (void)bloom_add(bloom_of(large), text, &(uint64_t){ 0 });
     } else if (large->type == KV_JSON) {
         row_add(large, text);
+    } else if (large->type == KV_TIMESERIES) {
+        samples_add(series_of(large), text);
+    } else if (sketch_kind_of(large->type) != NULL) {
+        sketch_add(sketch_of(large), text);
     } else {
         struct item item = item_of(large->type, text, items_large_count(large));
         (void)items_large_put(large, &item);
     }
+}
+
+static inline void sketch_begin(struct sketch *sketch, struct form form)
+{
+    uint64_t width = (uint64_t)form.items * form.item_bytes / 8 + 1;
+    const void *const headers[KV_TYPES] = {
+        [KV_CUCKOO] = &(struct cuckoo){ 4096, 8, 20, 1, .layers = 1 },
+        [KV_CMS] = &(struct cms){ .width = width, .depth = 2 },
+        [KV_TOPK] = &(struct topk){ .k = 5, .width = width, .depth = 2, .decay = 0.9 },
+    };
+    struct tdigest digest = tdigest_empty(form.items);
+    CHECK_EQ(sketch_shape(sketch, form.type == KV_TDIGEST ? &digest : headers[form.type]),
+             SKETCH_FITS);
 }
 
 static inline struct items_large *large_new(struct kv *kv, struct form form)
@@ -117,6 +160,12 @@ static inline struct items_large *large_new(struct kv *kv, struct form form)
         return stream_new(kv_heap(kv));
     }
     struct items_large *large = items_large_new(form.type, kv_heap(kv));
+    if (form.type == KV_TIMESERIES) {
+        series_store_head(&(struct series){
+            .large = large, .settings = { .chunk_size = 4096, .policy = SERIES_BLOCK } });
+    } else if (sketch_kind_of(form.type) != NULL) {
+        sketch_begin(sketch_of(large), form);
+    }
     struct bloom_rules rules = { BLOOM_WIDE | BLOOM_UNROUNDED, 2, .tightening = BLOOM_TIGHTENING };
     struct bloom_shape shape;
     CHECK(form.type != KV_BLOOM ||
