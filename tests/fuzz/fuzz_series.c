@@ -1,7 +1,7 @@
 /*
  * fuzz_series.c — any bytes as a chunk of a time series, as samples to compress, as a diff of its
- * rows, as its rules, and as the options of a range.  Samples come back bit for bit, and rows that contradict
- * each other can still be read and changed.  fuzz_rdb.c covers the RDB encoding.
+ * rows, as its rules, and as the options of a range.  Samples come back bit for bit, and rows that
+ * contradict each other can still be read and changed.  fuzz_rdb.c covers the RDB encoding.
  */
 #include "base/assert.h"
 #include "base/memory_checksum.h"

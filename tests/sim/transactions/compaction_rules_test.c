@@ -3,9 +3,9 @@
  * off, and groups split and merge.
  *
  * Each round has a *steady* source, whose rule exists all along, and a *raced* one, which gets its
- * rule amid the writes.  A destination has to equal the sums of its source's samples at any instant.
- * The steady source has each acknowledged sample once, and none that was refused.  SIM_LIVES=100
- * runs so many lives.
+ * rule amid the writes.  A destination has to equal the sums of its source's samples at any
+ * instant. The steady source has each acknowledged sample once, and none that was refused.
+ * SIM_LIVES=100 runs so many lives.
  */
 #include "support/small_cluster.h"
 
