@@ -2,6 +2,7 @@
 """A cluster of both architectures: its arm64 nodes run under qemu-user, with pages of 64 KiB."""
 
 import os
+import random
 import re
 import sys
 
@@ -10,6 +11,7 @@ sys.path.insert(0, os.path.join(HERE, "..", "e2e"))
 
 import cluster                                                     # noqa: E402
 import harness                                                     # noqa: E402
+import wire                                                        # noqa: E402
 from cluster import await_true                                     # noqa: E402
 
 EMULATED = os.path.join(harness.ROOT, "build/release-aarch64/emulated/minidb")
@@ -38,7 +40,7 @@ READS = [("TS.GET", "ts-nan"),
          ("BITFIELD_RO", "b", "GET", "i64", 3), ("XRANGE", "x", "-", "+"), ("BF.DEBUG", "bf"),
          ("CF.DEBUG", "cf"), ("CF.COUNT", "cf", "é"),
          ("CMS.QUERY", "cms", "é"), ("CMS.INFO", "cms"),
-         ("TOPK.LIST", "top", "WITHCOUNT"), ("DUMP", "top"),
+         ("TOPK.LIST", "top", "WITHCOUNT"),
          ("JSON.GET", "j"), ("TDIGEST.QUANTILE", "td", 0.1, 0.5), ("TDIGEST.CDF", "td", 300)]
 
 
@@ -99,6 +101,34 @@ class Architectures(harness.TestCase):
                 self.assertIn("damaged_partitions=0", node.log().split("event=recovered")[-1])
             nodes.wait_settled()
             self.assertEqual(self.compared(nodes), before)
+
+    def test_sketches_and_series_have_the_same_bits(self):
+        rng = random.Random(1)
+        writes = [line.split() for line in (
+            "CF.RESERVE cf 64", "CMS.INITBYPROB cms 0.07 0.003", "TOPK.RESERVE top 9 6 3 0.97",
+            "TDIGEST.CREATE td COMPRESSION 13", "TS.CREATE ts DUPLICATE_POLICY SUM")]
+        for number in range(3000):
+            item, value = f"é{rng.randrange(200)}", rng.lognormvariate(0, 9) * rng.choice((1, -1))
+            writes += [("CF.ADDNX", "cf", item), ("CMS.INCRBY", "cms", item, number),
+                       ("TOPK.INCRBY", "top", item, rng.choice((1, 70))),
+                       ("TDIGEST.ADD", "td", value),
+                       ("TS.ADD", "ts", rng.randrange(2000), rng.choice((value, round(value, 2))))]
+        reads = [*(("DUMP", key) for key in ("cf", "cms", "top", "td", "ts")),
+                 ("TDIGEST.QUANTILE", "td", *(n / 97 for n in range(98))),
+                 ("TDIGEST.TRIMMED_MEAN", "td", 0.1, 0.7),
+                 ("TS.RANGE", "ts", "-", "+", "AGGREGATION", "avg,std.s,var.p,twa", 37)]
+        with Mixed() as nodes:
+            cluster.ask_until_node(nodes[0], "SET", "ready", 1)
+            clients = [self.enterContext(wire.Client(node.port)) for node in nodes.nodes]
+            for at in range(0, len(writes), 500):
+                replies = clients[0].pipeline(writes[at:at + 500])
+                self.assertEqual([one for one in replies if isinstance(one, wire.Error)], [])
+            # After a STRONG read of a key, the connection sees no older state of it at ANY.
+            answers = [client.pipeline([*reads, ("CONSISTENCY", "ANY"), *reads])[-len(reads):]
+                       for client in clients]
+        self.assertEqual([type(one) for one in answers[0]], [bytes] * 5 + [list, bytes, list])
+        for number, words in enumerate(reads):
+            self.assertEqual(len({repr(one[number]) for one in answers}), 1, words[:2])
 
     def compared(self, nodes):
         """At ALL each replica runs the read, and different answers are an error."""
