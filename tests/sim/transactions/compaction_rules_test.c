@@ -471,4 +471,51 @@ TEST(each_way_to_a_rule_is_seen_before_it_is_applied)
     life_free(life);
 }
 
+/* A pipeline across groups locks only the keys that it names, and sends its commands to their
+ * leaders.  A leader that followed a rule there would write a destination without a lock.  Here one
+ * client closes a bucket of 1 while another adds 10 to it, which gives 11 in this order, and 1 in
+ * the other. */
+TEST(a_pipeline_of_plain_commands_locks_its_destinations)
+{
+    enum { SOURCES = 8, TURNS = 12 };
+    struct life *life = life_new(1, 3, "4");
+    const struct several *nodes = &life->nodes;
+    struct client *closer = &life->clients[0], *adder = &life->clients[1];
+    for (uint32_t i = 0; i < SOURCES; i++) {
+        (void)snprintf(life->steady, sizeof(life->steady), "{%u}k", i);
+        (void)snprintf(life->sums, sizeof(life->sums), "{%u}sums", i);
+        rule_create(life, life->steady, life->sums, /* links= */ true);
+        CHECK(begins(say(life, "TS.ADD %s 0 1", life->steady), ":0"));
+    }
+    for (uint32_t turn = 0; turn < TURNS; turn++) {
+        for (struct client *client = closer; client <= adder; client++) {
+            client->at = nodes->machines[prng_below(&life->prng, nodes->count)];
+            client->link = sim_client_connect(nodes->world, client->at->node, PORT, NULL);
+        }
+        step(life, 10000);
+        /* These keep the sources out of the first partition that the transaction uses in each
+         * group.  A write without a lock would be refused there. */
+        for (uint32_t i = 0; i < 2 * SOURCES; i++) {
+            SEND(closer, OTHER, 0, "SET other%u 1", i);
+        }
+        for (uint32_t i = 0; i < SOURCES; i++) {
+            SEND(closer, ADD, 0, "TS.ADD {%u}k %u 1", i, (turn + 1) * BUCKET);
+            SEND(adder, ADD, 0, "TS.ADD {%u}sums %u 10 ON_DUPLICATE SUM", i, turn * BUCKET);
+        }
+        client_flush(closer);
+        client_flush(adder);
+        clients_await(life);
+    }
+    CHECK_EQ(life->acknowledged, 2 * SOURCES * TURNS);
+    for (uint32_t i = 0; i < SOURCES; i++) {
+        int found[TIMES] = { 0 };
+        const char *reply = say(life, "TS.RANGE {%u}sums - +", i);
+        range_take(&reply, 1, found);
+        for (uint32_t time = 0; time < TURNS * BUCKET; time += BUCKET) {
+            CHECK_EQ(found[time] % 10, 1);
+        }
+    }
+    life_free(life);
+}
+
 TEST_MAIN
