@@ -255,6 +255,26 @@ class Groups(Case):
             self.assertEqual(self.call("TS.RANGE", key, "-", "+", "LATEST"),
                              [[at, b"1"] for at in taken])
 
+    def test_samples_for_both_ends_keep_their_order(self) -> None:
+        """A destination refuses a sample for a bucket that it has, but a bucket replaces a sample.
+        The long series makes the coordinator split the command."""
+        rng, alone = random.Random(1), self.enterContext(wire.Client(SERVER.port))
+        pairs = [("a", "b"), ("d", "c"), ("{t}a", "{t}b"), ("{t}d", "{t}c")]
+        for n, pair in enumerate(pairs * 3):
+            source, to = (f"{key}{n}" for key in pair)
+            long = (source, to, f"other{n}")[n // len(pairs)]
+            load = [x for at in range(15000) for x in (long, at, rng.random())]
+            for client in alone, self.client:
+                client.pipeline([("TS.CREATE", long), ("TS.MADD", *load),
+                                 *create(source, {to: ("sum", 10, 0)})])
+            for start in range(20000, 20600, 100):
+                writes = lines(f"TS.MADD {long} {start} 1 {source} {start + 10} 1 "
+                               f"{to} {start + 10} 7 {source} {start + 20} 2 "
+                               f"{source} {start + 30} 3 {to} {start + 20} 8;"
+                               f"TS.RANGE {to} {start} +")
+                self.assertEqual(run_somehow(rng.choice(self.clients), rng, writes),
+                                 plain(alone.pipeline(writes)), writes)
+
     def test_long_series_stay_where_they_are(self) -> None:
         def traffic() -> int:
             return sum(info(node, "cluster_net_output_bytes") for node in self.nodes.nodes)

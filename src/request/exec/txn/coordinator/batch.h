@@ -54,6 +54,9 @@ struct batch_plan {
     bool defers_nothing;
     /* True if a run stops at each remote call whose reply may name a link to follow. */
     bool awaits_links;
+    /* True if a split TS.MADD runs its samples in their order, because one of its keys has written
+     * to another. */
+    bool keeps_tuples_in_order;
     /* True if even large values are copied to the coordinator, instead of sending calls to their
      * leaders. */
     bool fetches_all;

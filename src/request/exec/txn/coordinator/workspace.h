@@ -219,6 +219,9 @@ struct workspace {
     /* True while a multi-key command is running as one call for each key
      * (split_multi_key_commands.c). */
     bool is_splitting;
+    /* The tuples of that command by key, if it runs them in that order.  Else the count is 0. */
+    const struct tuple *sorted_tuples;
+    uint32_t sorted_tuples_count;
     /* The number of remote calls after which a run has gone on without the reply. */
     uint64_t unanswered;
     /* True if a run has gone on without a reply that might have named a link to follow. */

@@ -190,8 +190,13 @@ static int compare_places(const void *one, const void *other)
 static int compare_keys(const void *one, const void *other)
 {
     const struct tuple *a = one, *b = other;
-    int order = slice_compare(a->words[0], b->words[0]);
-    return order != 0 ? order : compare_places(a, b);
+    return slice_compare(a->words[0], b->words[0]);
+}
+
+static int compare_keys_and_places(const void *one, const void *other)
+{
+    int order = compare_keys(one, other);
+    return order != 0 ? order : compare_places(one, other);
 }
 
 /* Runs one call with the first of `count` tuples and those after it that have the same key.
@@ -224,10 +229,11 @@ static uint32_t run_tuples_of_key(struct parts *parts, struct tuple *tuples, uin
 }
 
 /* Runs TS.MADD once for each key, with all samples of that key.  So many samples cost no more round
- * trips than one, and never make it cheaper to fetch the value.  While keyspace events are on, only
- * neighbours are joined, which keeps the events in order. */
+ * trips than one, and never make it cheaper to fetch the value.  Only neighbours are joined if the
+ * order shows: in keyspace events, or in a key that a rule of another key writes to. */
 static bool run_tuples(struct parts *parts)
 {
+    struct workspace *workspace = parts->workspace;
     const struct command_ctx *ctx = parts->ctx;
     uint32_t step = (uint32_t)ctx->command->key_step, count = (ctx->argc - 1) / step;
     struct tuple *tuples = mem_alloc(count * sizeof(*tuples));
@@ -235,14 +241,17 @@ static bool run_tuples(struct parts *parts)
     for (uint32_t i = 0; i < count; i++) {
         tuples[i] = (struct tuple){ .words = &ctx->argv[1 + i * step] };
     }
-    if (ctx->keyspace->event_classes == 0) {
-        qsort(tuples, count, sizeof(*tuples), compare_keys);
+    if (ctx->keyspace->event_classes == 0 && !workspace->batch->plan.keeps_tuples_in_order) {
+        qsort(tuples, count, sizeof(*tuples), compare_keys_and_places);
+        workspace->sorted_tuples = tuples;
+        workspace->sorted_tuples_count = count;
     }
     argv[0] = ctx->argv[0];
     for (uint32_t at = 0; at < count;) {
         at += run_tuples_of_key(parts, &tuples[at], count - at, argv);
     }
-    bool is_whole = are_answered(parts) && !parts->workspace->must_fetch;
+    workspace->sorted_tuples_count = 0;
+    bool is_whole = are_answered(parts) && !workspace->must_fetch;
     if (is_whole) {
         qsort(tuples, count, sizeof(*tuples), compare_places);
         reply_array(ctx->reply, count);
@@ -386,6 +395,13 @@ const struct remote_steps *splitting_steps(struct remote *remote, struct slice k
 
 /* ── links ───────────────────────────────────────────────────────────────────────────────────── */
 
+static bool is_among_sorted_tuples(const struct workspace *workspace, const struct slice *key)
+{
+    return workspace->sorted_tuples_count > 0 &&
+           bsearch(&(struct tuple){ .words = key }, workspace->sorted_tuples,
+                   workspace->sorted_tuples_count, sizeof(struct tuple), compare_keys) != NULL;
+}
+
 /* A run first goes on without an awaited reply, because most replies lead to no further remote
  * call, and all calls of the request then share a round.  Otherwise the next run's calls differ,
  * and the attempt restarts with plan.awaits_links. */
@@ -394,6 +410,11 @@ bool splitting_call(struct remote *remote, struct command_ctx *call, bool is_awa
     struct workspace *workspace = (struct workspace *)remote;
     struct parts parts = parts_begin(call);
     bool was_splitting = workspace->is_splitting;
+    if (!is_awaited && is_among_sorted_tuples(workspace, &call->argv[1])) {
+        /* The call brings buckets to a key that the command gives samples too. */
+        workspace->must_repeat = workspace->batch->plan.keeps_tuples_in_order = true;
+        remote->is_guessing = remote->is_halted = true;
+    }
     workspace->is_splitting = true;
     remote_calls_run(remote, call);
     workspace->is_splitting = was_splitting;
