@@ -58,6 +58,7 @@ static struct grid grid_of(const uint64_t *differences, uint32_t count)
             grid.step = divisor;
         }
     }
+    ASSERT(grid.step > 0);
     grid.width = 64 - (uint32_t)__builtin_clzll(((uint64_t)most - grid.least) / grid.step);
     return grid;
 }

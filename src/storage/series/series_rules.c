@@ -39,7 +39,7 @@ static bool rule_read(const struct tree_item *row, struct series_rule *out)
         .alignment = words[1],
         .open = words[2],
         .fold = {
-            .aggregator = min_u64(words[3] / AGGREGATOR_UNIT, SERIES_AGGREGATORS_END),
+            .aggregator = (enum series_aggregator)min_u64(words[3] / AGGREGATOR_UNIT, SERIES_AGGREGATORS_END),
             .is_mean = (words[3] & IS_MEAN) != 0,
             .has_neighbour = (words[3] & HAS_NEIGHBOUR) != 0,
             .count = words[4],

@@ -3,6 +3,7 @@
  */
 #include "types/timeseries/series_rdb.h"
 
+#include "base/assert.h"
 #include "base/compare.h"
 #include "storage/series/series_rules.h"
 #include "storage/series/series_samples.h"
@@ -38,6 +39,7 @@ static const char *state_fields(enum series_aggregator aggregator)
         [SERIES_COUNT_NAN] = "C", [SERIES_COUNT_ALL] = "C",    [SERIES_STD_P] = "VOc",
         [SERIES_STD_S] = "VOc",   [SERIES_VAR_P] = "VOc",      [SERIES_VAR_S] = "VOc",
     };
+    ASSERT(aggregator >= SERIES_MIN && aggregator < SERIES_AGGREGATORS_END);
     return fields[aggregator];
 }
 
@@ -171,7 +173,8 @@ static bool read_rule(struct reading *reading)
     rule.duration = fields[DURATION];
     rule.alignment = fields[ALIGNMENT];
     rule.open = fields[OPEN];
-    rule.fold.aggregator = min_u64(fields[AGGREGATOR], SERIES_AGGREGATORS_END);
+    rule.fold.aggregator =
+        (enum series_aggregator)min_u64(fields[AGGREGATOR], SERIES_AGGREGATORS_END);
     rule.fold.count = fields[HAS_SAMPLES] != 0 && rule.open != SERIES_NO_BUCKET;
     if (!series_rule_is_valid(&rule) || !rdb_spend(reading->reader, RDB_ITEM_BYTES)) {
         return false;

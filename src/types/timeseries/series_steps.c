@@ -55,11 +55,14 @@ static bool step_around(struct command_ctx *ctx, uint32_t opcode, struct slice w
     return is_answered;
 }
 
-/* Returns the bytes of a reply that is a bulk string. */
+/* Returns the bytes of a reply that is a bulk string, or none if it is cut short. */
 static struct slice bulk_of(struct slice resp)
 {
-    const char *bytes = (const char *)memchr(resp.data, '\n', resp.size) + 1;
-    return slice_make(bytes, resp.size - (size_t)(bytes - resp.data) - strlen("\r\n"));
+    const char *newline = resp.size > 0 ? memchr(resp.data, '\n', resp.size) : NULL;
+    size_t head = newline != NULL ? (size_t)(newline - resp.data) + 1 : resp.size;
+    size_t framing = head + strlen("\r\n");
+    return resp.size >= framing ? slice_make(resp.data + head, resp.size - framing)
+                                : slice_from("");
 }
 
 /* Returns the key that `name` stands for in the links of `key`.  It may lie in `room`. */
