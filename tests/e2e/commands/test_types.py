@@ -175,6 +175,8 @@ class Types(harness.TestCase):
 
     def test_eviction(self) -> None:
         cache = self.another("--maxmemory-policy", "allkeys-lru")
+        # A partition keeps its table and its wheel of expiries once it has had such a key.
+        send(cache.port, [*(("SET", key, 1, "PXAT", FAR_MS) for key in KEYS), ("DEL", *KEYS)])
         empty = info(cache, "used_memory_dataset")
         send(cache.port, making() + changes())
         for key, (_, size) in KEYS.items():
@@ -182,7 +184,7 @@ class Types(harness.TestCase):
         cache.command("CONFIG", "SET", "maxmemory", 1)
         harness.await_true("all are evicted", lambda: info(cache, "evicted_keys") == len(KEYS))
         harness.await_true("their memory is free", lambda: (
-            (left := info(cache, "used_memory_dataset") - empty) < 32 << 10 or left))
+            (left := info(cache, "used_memory_dataset") - empty) <= 0 or left))
         cache.stop()
         self.assertEqual(cache.start().command("DBSIZE"), 0)
 
