@@ -32,6 +32,7 @@ static bool rule_read(const struct tree_item *row, struct series_rule *out)
         return false;
     }
     memcpy(words, row->value.data, sizeof(words));
+    uint64_t aggregator = min_u64(words[3] / AGGREGATOR_UNIT, SERIES_AGGREGATORS_END);
     *out = (struct series_rule){
         .place = row->order,
         .destination = row->key,
@@ -39,7 +40,7 @@ static bool rule_read(const struct tree_item *row, struct series_rule *out)
         .alignment = words[1],
         .open = words[2],
         .fold = {
-            .aggregator = (enum series_aggregator)min_u64(words[3] / AGGREGATOR_UNIT, SERIES_AGGREGATORS_END),
+            .aggregator = (enum series_aggregator)aggregator,
             .is_mean = (words[3] & IS_MEAN) != 0,
             .has_neighbour = (words[3] & HAS_NEIGHBOUR) != 0,
             .count = words[4],
