@@ -431,6 +431,8 @@ bool sim_memory_misleads(const struct sim *sim, const struct sim_key *key);
 void sim_back(struct sim *sim);
 /* One iteration of the clone's loop: it has to find out that it is one too many, and end. */
 void sim_clone_turn(struct sim *sim);
+/* Returns true if a clone runs on although the members could hear its original. */
+bool sim_clone_overstays(const struct sim *sim);
 void sim_clone_free(struct sim *sim);
 
 /* sim_point.c */
@@ -470,6 +472,11 @@ struct sim {
     bool are_files_bad; /* of any machine, under its running node */
     struct sim_world *world;
     struct sim_machine *clone; /* of a member, with its disk and its name; NULL: none yet */
+    /* The machine that was cloned, and until when it must be heard for the clone to be told. */
+    const struct sim_machine *cloned;
+    uint64_t clone_quiet_until_ns;
+    /* True if the faults ended before then, and left that machine outside of the core. */
+    bool has_cut_cloned;
     struct sim_world *shelves; /* disks of another time: no machines of this world */
     struct sim_machine machines[SIM_MACHINES_MAX];
     uint32_t count;        /* of the machines that there are */

@@ -259,6 +259,7 @@ static void leave_outside(struct sim *sim, struct sim_machine *machine)
 {
     uint64_t how = prng_below(&sim->prng, 4);
     sim->core &= ~(1u << machine->number);
+    sim->has_cut_cloned |= machine == sim->cloned && sim_now(sim) < sim->clone_quiet_until_ns;
     sim_say(sim, "%s stays outside of the core (%u)", sim_node_name(machine->machine),
             (unsigned)how);
     if (how == 0) {

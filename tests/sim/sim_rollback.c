@@ -142,7 +142,14 @@ static void clone_make(struct sim *sim, const struct sim_machine *of)
     sim_net_heal(sim->world);
     sim_crashes_end(sim);
     sim->next_fault_ns = sim_now(sim) + QUIET_S * SIM_S;
+    sim->cloned = of;
+    sim->clone_quiet_until_ns = sim->next_fault_ns;
     clone_start(sim);
+}
+
+bool sim_clone_overstays(const struct sim *sim)
+{
+    return sim->clone != NULL && sim->clone->has_node && !sim->has_cut_cloned;
 }
 
 void sim_clone_turn(struct sim *sim)
