@@ -135,7 +135,7 @@ direction: $(LAYERS:%=$(B)/lib%.a)
 C_FILES = $(shell git ls-files --cached --others --exclude-standard '*.c' '*.h')
 # The table of options is compared with the program's, where there is one: not with yesterday's.
 lint: $(wildcard build/minidb)     ## check format and style; new files more closely (CHANGED=1: only those not committed)
-	@clang-format --dry-run -Werror $(C_FILES)
+	@clang-format-22 --dry-run -Werror $(C_FILES)
 	@$(PYTHON) tools/tidy.py
 	@$(PYTHON) tests/mutants/patches.py
 	@$(PYTHON) tools/docs.py --check
@@ -172,7 +172,7 @@ $(LINT_C): build/lint/%.clean: % .clang-tidy
 	@touch $@
 -include $(LINT_C:=.d)
 format:                            ## format every file in place
-	@clang-format -i $(C_FILES)
+	@clang-format-22 -i $(C_FILES)
 
 # ── fuzzing ─────────────────────────────────────────────────────────────────────────────────────
 # tests/fuzz/fuzz_x.c is one program; seeds lie in tests/fuzz/corpus/x, finds go to build/.

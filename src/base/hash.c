@@ -31,10 +31,8 @@ enum { CRC_SLICES = 8 };
     BYTES_16(b, __VA_ARGS__), BYTES_16((b) + 16, __VA_ARGS__), BYTES_16((b) + 32, __VA_ARGS__),    \
         BYTES_16((b) + 48, __VA_ARGS__)
 #define SLICE(...)                                                                                 \
-    {                                                                                              \
-        BYTES_64(0, __VA_ARGS__), BYTES_64(64, __VA_ARGS__), BYTES_64(128, __VA_ARGS__),           \
-            BYTES_64(192, __VA_ARGS__)                                                             \
-    }
+    { BYTES_64(0, __VA_ARGS__), BYTES_64(64, __VA_ARGS__), BYTES_64(128, __VA_ARGS__),             \
+      BYTES_64(192, __VA_ARGS__) }
 
 /* Row k: the CRCs of the bytes 1, 2, 4 ... 128, each followed by k zero bytes. */
 static const uint16_t crc16_slices[CRC_SLICES][256] = {
@@ -51,7 +49,7 @@ static const uint16_t crc16_slices[CRC_SLICES][256] = {
 static ALWAYS_INLINE uint16_t crc16(const char *data, size_t size)
 {
     const unsigned char *at = (const unsigned char *)data;
-    const uint16_t(*t)[256] = crc16_slices;
+    const uint16_t (*t)[256] = crc16_slices;
     unsigned crc = 0;
     for (; size >= 8; at += 8, size -= 8) {
         unsigned late = (unsigned)t[5][at[2]] ^ t[4][at[3]] ^ t[3][at[4]] ^ t[2][at[5]] ^

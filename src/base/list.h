@@ -10,7 +10,7 @@ struct list {
     struct list *previous, *next;
 };
 
-#define OWNER_OF(node, type, member) ((type *)(void *)((char *)(node)-offsetof(type, member)))
+#define OWNER_OF(node, type, member) ((type *)(void *)((char *)(node) - offsetof(type, member)))
 
 static inline void list_init(struct list *list)
 {

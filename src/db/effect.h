@@ -130,7 +130,7 @@ struct effects {
         uint64_t hash;
         uint32_t partition;
         const struct items_large *large; /* the keyspace's, if it has one there */
-    } * seen; /* owned: the keys that were read or written, some of them twice */
+    } *seen; /* owned: the keys that were read or written, some of them twice */
     uint32_t seen_count, seen_capacity;
     bool has_seen_all; /* there were too many, or the keys as a whole */
 
@@ -156,7 +156,7 @@ struct effects {
     struct effects_part {
         uint32_t partition;
         struct buffer body;
-    } * parts; /* owned; after effects_finish */
+    } *parts; /* owned; after effects_finish */
     uint32_t count, capacity;
     uint16_t *part_of; /* owned: place in `parts` plus one, by partition; NULL until first use */
 };

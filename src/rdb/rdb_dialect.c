@@ -11,7 +11,7 @@ const struct rdb_dialect rdb_own_dialect = {
 
 #define SERVER(NAME, major, minor, ...)                                                            \
     {                                                                                              \
-#NAME, major, minor, { __VA_ARGS__, .modules = 0 },                                        \
+        #NAME, major, minor, { __VA_ARGS__, .modules = 0 },                                        \
         {                                                                                          \
             __VA_ARGS__, .modules = RDB_##NAME                                                     \
         }                                                                                          \

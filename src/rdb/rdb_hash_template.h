@@ -30,7 +30,7 @@ struct rdb_templates {
         uint64_t id;
         /* The template's encoded field names, preceded by their count. */
         struct slice names;
-    } * all;
+    } *all;
     uint32_t count, capacity;
 };
 

@@ -39,9 +39,9 @@ enum { ROWS_COUNT = COMMANDS_COUNT + SUBCOMMANDS_COUNT };
 
 /* A subcommand has at most one key, unless its flags say that it finds its keys by itself. */
 #define SUBCOMMAND_SPREAD(FLAGS)                                                                   \
-    (((FLAGS)&COMMAND_OTHER_KEYS) == 0 ? SPREAD_NONE                                               \
-     : ((FLAGS)&COMMAND_WRITE) != 0    ? SPREAD_EFFECTS                                            \
-                                       : SPREAD_READ)
+    (((FLAGS) & COMMAND_OTHER_KEYS) == 0 ? SPREAD_NONE                                             \
+     : ((FLAGS) & COMMAND_WRITE) != 0    ? SPREAD_EFFECTS                                          \
+                                         : SPREAD_READ)
 
 /* The rows of all commands, followed by those of all subcommands.  An empty last row ends the
  * subcommand list of the last container command. */

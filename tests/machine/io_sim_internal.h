@@ -142,7 +142,7 @@ struct sim_names {
     struct sim_name {
         char *path;
         struct sim_inode *inode;
-    } * list; /* sorted by path */
+    } *list; /* sorted by path */
     size_t count;
     size_t capacity;
 };

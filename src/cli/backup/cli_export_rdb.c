@@ -31,8 +31,7 @@ struct loss {
     char first[LOAD_SAMPLE_BYTES * 4];
 };
 
-struct export
-{
+struct export {
     const struct rdb_dialect *dialect;
     const struct database_set *databases;
     /* The temporary path of the output file, which is renamed when it is complete. */

@@ -34,7 +34,7 @@ struct walk {
         struct slice name;
         /* The key's type, or KV_TYPES if the key is gone or its type is unknown to this program. */
         uint32_t type;
-    } * keys; /* the `count` keys of the current SCAN page, owned */
+    } *keys; /* the `count` keys of the current SCAN page, owned */
     uint32_t count;
     uint64_t seen;
     struct {

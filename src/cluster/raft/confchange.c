@@ -81,7 +81,7 @@ static uint32_t voters_changed(const struct raft_config *current, const struct r
     }
     for (uint32_t i = 0; i < wanted->members_count; i++) {
         const struct raft_member *new = &wanted->members[i];
-        changed += (new->roles &RAFT_VOTER) != 0 && raft_config_find(current, new->node) < 0;
+        changed += (new->roles & RAFT_VOTER) != 0 && raft_config_find(current, new->node) < 0;
     }
     return changed;
 }

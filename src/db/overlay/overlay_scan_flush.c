@@ -209,7 +209,7 @@ struct swapping {
         /* The key's entry, owned by this struct. */
         struct kv_entry *entry;
         const struct kv_entry *origin;
-    } * keys;
+    } *keys;
     size_t count, capacity;
     /* The memory that the collected keys take, not counting the large values that they share with
      * the keyspace. */

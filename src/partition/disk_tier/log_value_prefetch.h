@@ -27,7 +27,7 @@ struct log_ahead {
         uint32_t partition;
         uint32_t ticket, keys;
         uint64_t index;
-    } * awaited;
+    } *awaited;
     uint32_t count, capacity;
     /* The total number of keys that are being read for all waiting entries. */
     uint32_t keys;

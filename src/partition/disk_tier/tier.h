@@ -112,7 +112,7 @@ struct tier {
         /* True if the partition's last snapshot failed because of a corrupt value, not because of
          * the disk. */
         bool has_bad_value;
-    } * failures;
+    } *failures;
     /* After the disk has failed a snapshot, no partition gets a snapshot before this time.
      * Otherwise it is 0. */
     uint64_t disk_retry_ms;

@@ -37,7 +37,7 @@ struct unloader {
         uint32_t ticket;
         /* The low 32 bits of shard->timer_ms when the value was loaded. */
         uint32_t loaded_ms;
-    } * queue;
+    } *queue;
     size_t head, tail, capacity;
     /* In the queue of values recently loaded from disk, a new use of those from `head` up to this
      * position counts, and keeps the value in memory. */

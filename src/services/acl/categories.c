@@ -115,7 +115,7 @@ bool acl_category_find(struct slice name, uint32_t *out_category)
 /* Where Redis knows better than flags and group. */
 static const struct {
     const char *names;
-    uint32_t also, not ;
+    uint32_t also, not;
 } by_name[] = {
     { " lolwut ", 1u << ACL_READ, 0 },
     { " eval_ro evalsha_ro fcall_ro ", 0, 1u << ACL_READ },
@@ -180,7 +180,7 @@ uint32_t acl_categories_of(const struct command_view *view)
     (void)snprintf(padded, sizeof(padded), " %s ", view->name);
     for (uint32_t i = 0; i < ARRAY_COUNT(by_name); i++) {
         if (strstr(by_name[i].names, padded) != NULL) {
-            mask = (mask | by_name[i].also) & ~by_name[i].not ;
+            mask = (mask | by_name[i].also) & ~by_name[i].not;
         }
     }
     return mask;

@@ -121,7 +121,7 @@ struct batch {
         /* The library's name and functions, owned by this struct. */
         struct script_library *library;
         struct slice code;
-    } * all; /* The libraries to install, in an array owned by this struct. */
+    } *all; /* The libraries to install, in an array owned by this struct. */
     uint32_t count;
     uint64_t bytes;
     /* The sets of the names of the libraries to install and of their functions, owned by this

@@ -29,7 +29,7 @@ struct rows {
         /* The index's name, percent-encoded and zero-terminated. */
         struct buffer name;
         uint64_t values[FIGURES];
-    } * all;
+    } *all;
     uint32_t count;
 };
 

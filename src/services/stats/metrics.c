@@ -9,9 +9,9 @@
 
 #include <inttypes.h>
 
-static const char *const types[] = {
-    [FIGURE_GAUGE] = "gauge", [FIGURE_COUNTER] = "counter", [FIGURE_HISTOGRAM] = "histogram"
-};
+static const char *const types[] = { [FIGURE_GAUGE] = "gauge",
+                                     [FIGURE_COUNTER] = "counter",
+                                     [FIGURE_HISTOGRAM] = "histogram" };
 
 /* The divisors that convert each unit to the base unit that Prometheus expects.  Units that are not
  * listed need no conversion. */

@@ -26,7 +26,7 @@ struct snapshot_index {
     uint64_t hash_seed;
     struct snapshot_page {
         uint64_t hash, offset;
-    } * pages; /* owned array: the first hash and the file offset of each page */
+    } *pages; /* owned array: the first hash and the file offset of each page */
     /* The file offsets of the block headers, in ascending order.  The index owns the array. */
     uint64_t *frames;
     size_t pages_count, pages_capacity, frames_count, frames_capacity;

@@ -322,9 +322,9 @@ static void store_combined(struct command_ctx *ctx, enum operation operation)
         }
     }
     items_fill_end(&fill);
-    static const enum key_event events[] = {
-        [INTER] = NOTIFY_SINTERSTORE, [UNION] = NOTIFY_SUNIONSTORE, [DIFF] = NOTIFY_SDIFFSTORE
-    };
+    static const enum key_event events[] = { [INTER] = NOTIFY_SINTERSTORE,
+                                             [UNION] = NOTIFY_SUNIONSTORE,
+                                             [DIFF] = NOTIFY_SDIFFSTORE };
     notify_store(ctx, events[operation], ctx->argv[1], &set);
     reply_integer(ctx->reply, (int64_t)members.count);
     mem_free(members.at);

@@ -86,7 +86,7 @@ TEST(each_class_waits_for_what_the_table_says)
         sim_node_pause(nodes.machines[1]->node, SECOND / 10);
         sim_node_pause(nodes.machines[2]->node, SECOND / 10);
         struct sim_client *clients[ORDER_CLASSES];
-        for (size_t class = 0; class < ORDER_CLASSES; class ++) {
+        for (size_t class = 0; class < ORDER_CLASSES; class++) {
             clients[class] = connect_to(&nodes, here);
             send_on(clients[class], earlier[before].text);
             send_on(clients[class], next[class].text);
@@ -99,7 +99,7 @@ TEST(each_class_waits_for_what_the_table_says)
         }
         wait_ms(&nodes, 2000);
         CHECK_EQ(started_on_newest(here), earlier[before].count + 1);
-        for (size_t class = 0; class < ORDER_CLASSES; class ++) {
+        for (size_t class = 0; class < ORDER_CLASSES; class++) {
             sim_client_close(clients[class]);
         }
     }

@@ -142,7 +142,7 @@ static void converse(struct round *round, struct client *clients)
     uint64_t latency_us = life->plan.latency_us;
     uint32_t nth = 0;
     uint64_t event_ns = nodes_now_ns(life->nodes) + draw_ns(life, (round->event == EVENT_DEAF ? 4
-                                                                   : round->limits != 0       ? 12
+                                                                   : round->limits != 0 ? 12
                                                                                         : 30) *
                                                                       latency_us);
     bool is_slow =

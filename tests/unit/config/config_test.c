@@ -18,7 +18,7 @@ enum { ARGS_MAX = 32 };
 static enum config_outcome load(struct config *config, struct buffer *error,
                                 const char *const *environment, const char *const *args)
 {
-    char *argv[ARGS_MAX + 1] = { (char *)(uintptr_t) "minidb" };
+    char *argv[ARGS_MAX + 1] = { (char *)(uintptr_t)"minidb" };
     int argc = 1;
     for (; *args != NULL && argc < ARGS_MAX; args++) {
         argv[argc++] = (char *)(uintptr_t)*args;

@@ -29,8 +29,7 @@ static void check_canonical(const char *input, const char *expected)
 TEST(each_value_has_one_spelling)
 {
     check_canonical(" [ 1 ,\t{ } ,\r\n[ ] ] ", "[1,{},[]]");
-    check_canonical("\"\\u0041\\/\\u001F\\u000a\\ud83d\\uDED2\\u0022\"",
-                    "\"A/\\u001f\\n🛒\\\"\"");
+    check_canonical("\"\\u0041\\/\\u001F\\u000a\\ud83d\\uDED2\\u0022\"", "\"A/\\u001f\\n🛒\\\"\"");
     check_canonical("[-0,1e2,1.50,0.00001,0.000001,1e15,1e16,0e999,1e-999,5e-324]",
                     "[-0.0,100.0,1.5,0.00001,1e-6,1000000000000000.0,1e16,0.0,0.0,5e-324]");
     check_canonical("[18446744073709551615,18446744073709551616,-9223372036854775808]",

@@ -211,10 +211,7 @@ TEST(dumped_collections_come_back)
 
 /* ── bytes of others ─────────────────────────────────────────────────────────────────────────── */
 
-#define VALUE(LITERAL)                                                                             \
-    {                                                                                              \
-        (LITERAL), sizeof(LITERAL) - 1                                                             \
-    }
+#define VALUE(LITERAL) { (LITERAL), sizeof(LITERAL) - 1 }
 
 /* One of each form; all but zipmaps and lists of one ziplist were made by Redis 6.2, 7.0, 7.2. */
 static const struct slice samples[] = {

@@ -361,7 +361,7 @@ static enum lin_verdict large_history(uint32_t unanswered_in, bool spoil,
                                       struct lin_report *out_report)
 {
     struct lin_op *ops = calloc(LARGE, sizeof(*ops));
-    char(*texts)[2][24] = calloc(LARGE, sizeof(*texts));
+    char (*texts)[2][24] = calloc(LARGE, sizeof(*texts));
     uint64_t free_at[CLIENTS] = { 0 };
     struct prng prng;
     prng_init(&prng, 7);

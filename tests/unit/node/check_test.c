@@ -93,9 +93,9 @@ static struct disk *dir_make(uint64_t first_index)
 /* The text must hold `says`; the JSON must be one object with the same result. */
 static void expect(struct disk *disk, int status, const char *says)
 {
-    static const char *const results[] = {
-        [CHECK_CLEAN] = "clean", [CHECK_ERROR] = "error", [CHECK_DAMAGED] = "damaged"
-    };
+    static const char *const results[] = { [CHECK_CLEAN] = "clean",
+                                           [CHECK_ERROR] = "error",
+                                           [CHECK_DAMAGED] = "damaged" };
     for (unsigned mode = 0; mode < 4; mode++) {
         struct buffer out = { 0 };
         bool json = (mode & 1) != 0;

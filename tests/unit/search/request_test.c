@@ -125,7 +125,7 @@ static void show_node(const struct search_schema *schema, const struct query_nod
     if (node->kind == QUERY_WORD || node->kind == QUERY_TAG) {
         show_term(&node->term, out);
     } else if (node->kind == QUERY_NUMERIC) {
-        buffer_printf(out, "%c%g %g%c", "[("[node->range.excludes_min], node -> range.min,
+        buffer_printf(out, "%c%g %g%c", "[("[node->range.excludes_min], node->range.min,
                       node->range.max, "])"[node->range.excludes_max]);
     } else if (node->kind == QUERY_GEO) {
         buffer_printf(out, "%g,%g,%g", node->circle.longitude, node->circle.latitude,

@@ -217,7 +217,7 @@ TEST(calls_that_are_none_are_refused)
     /* EXEC n EXEC n-2 EXEC ...: as deep as a request can be. */
     enum { DEEP = 400001 };
     struct slice *nested = mem_alloc(DEEP * sizeof(*nested));
-    char(*counts)[12] = mem_alloc(DEEP * sizeof(*counts));
+    char (*counts)[12] = mem_alloc(DEEP * sizeof(*counts));
     for (uint32_t i = 0; i < DEEP; i += 2) {
         nested[i] = slice_from("exec");
         if (i + 1 < DEEP) {

@@ -48,7 +48,7 @@ TEST(copies_of_a_bitmap_change_apart)
     for (const uint32_t *size = sizes; size < sizes + ARRAY_COUNT(sizes); size++) {
         struct sparse_array bitmaps[COPIES] = { sparse_array_make(*size), sparse_array_make(*size),
                                                 sparse_array_make(*size) };
-        unsigned char(*plain)[BYTES_MAX] = mem_zalloc(COPIES * sizeof(*plain));
+        unsigned char (*plain)[BYTES_MAX] = mem_zalloc(COPIES * sizeof(*plain));
         for (uint32_t step = 1; step < 5000; step++) {
             uint64_t one = prng_below(&prng, COPIES);
             change_both(&prng, &bitmaps[one], plain[one]);
