@@ -6,7 +6,8 @@
 #   make install      installs into /usr/local, or into PREFIX
 #   make help         lists every target
 #
-# docs/start/INSTALL.md names the libraries that are needed.  `tools/deps.sh build` installs them.
+# docs/start/INSTALL.md names what is needed: GCC 16 and some libraries.  `tools/deps.sh build`
+# installs them.
 
 include src/layers.mk
 
@@ -14,29 +15,32 @@ include src/layers.mk
 ifeq ($(origin CC),default)
 CC      := gcc
 endif
-MACHINE := $(shell $(CC) -dumpmachine 2>/dev/null)
-CPU     := $(firstword $(subst -, ,$(MACHINE)))
+override CC := $(shell tools/compiler.sh name $(CC))
+CLANG   := $(findstring clang,$(CC))
+CPU     := $(firstword $(subst -, ,$(shell $(CC) -dumpmachine 2>/dev/null)))
 CROSS   := $(filter-out $(shell uname -m),$(CPU))
 hardening_x86_64  := -fcf-protection
 hardening_aarch64 := -mbranch-protection=standard
 # Replicas run the same commands, and have to get the same results: so char is signed everywhere.
 ifneq ($(CPU),x86_64)
 TUNE    := -fsigned-char $(if $(filter aarch64,$(CPU)),-march=armv8-a+crc)
-else ifeq ($(findstring clang,$(CC)),)
+else ifeq ($(CLANG),)
 # gcc clears a struct with `rep stos`, which takes longer to start than plain stores take in all.
 TUNE    := -mstringop-strategy=libcall
 endif
+# An initializer has to clear all of a union, and not only the member that it names.  clang's does.
+TUNE    += $(if $(CLANG),,-fzero-init-padding-bits=unions)
 ifneq ($(CROSS),)
-AR      := $(MACHINE)-ar
+AR      := $(shell $(CC) -print-prog-name=ar)
+# Debian's name for the architecture, in folders.  A compiler may call itself otherwise.
+MULTIARCH := $(CPU)-linux-gnu
 # Libraries of the other architecture: the system's, or those that `tools/deps.sh arm64` unpacks.
 FOREIGN := build/foreign/$(CPU)
-TUNE    += -isystem $(FOREIGN)/include -isystem $(FOREIGN)/include/$(MACHINE)
-override LDFLAGS += -L$(FOREIGN)/lib/$(MACHINE) -Wl,-rpath-link,$(FOREIGN)/lib/$(MACHINE)
+TUNE    += -isystem $(FOREIGN)/include -isystem $(FOREIGN)/include/$(MULTIARCH)
+override LDFLAGS += -L$(FOREIGN)/lib/$(MULTIARCH) -Wl,-rpath-link,$(FOREIGN)/lib/$(MULTIARCH)
 PKG_CONFIG_SYSROOT_DIR ?= $(wildcard $(FOREIGN))
-PKG_CONFIG_LIBDIR      ?= $(PKG_CONFIG_SYSROOT_DIR)/usr/lib/$(MACHINE)/pkgconfig
+PKG_CONFIG_LIBDIR      ?= $(PKG_CONFIG_SYSROOT_DIR)/usr/lib/$(MULTIARCH)/pkgconfig
 endif
-# gcc 11 and glibc 2.34 warn of the third level.
-FORTIFY := $(shell $(CC) -O2 -Werror -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3 -include features.h -E - </dev/null >/dev/null 2>&1 && echo 3 || echo 2)
 
 # ── libraries (docs/start/INSTALL.md) ───────────────────────────────────────────────────────────
 comma      := ,
@@ -59,7 +63,7 @@ endif
 VARIANT     ?= release
 opt_debug   := -Og -g3 -DMINIDB_SLOW_CHECKS
 # -O3 gains nothing, and the hardening flags cost nothing that can be measured.
-opt_release := -O2 -g -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=$(FORTIFY) -fstack-protector-strong -fstack-clash-protection $(hardening_$(CPU))
+opt_release := -O2 -g -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3 -fstack-protector-strong -fstack-clash-protection $(hardening_$(CPU))
 opt_asan    := -Og -g1 -Wno-format-truncation -fsanitize=address,undefined -fno-sanitize-recover=all -DMINIDB_SLOW_CHECKS -DMINIDB_LIBC_MALLOC
 opt_tsan    := -O1 -g -fsanitize=thread -DMINIDB_LIBC_MALLOC
 opt_pgo     := $(opt_release) -flto=auto $(if $(TRAIN),-fprofile-generate -fprofile-update=prefer-atomic,\
@@ -78,18 +82,18 @@ endif
 WARN   := -Wall -Wextra $(if $(filter 1,$(WERROR)),-Werror) -Wshadow -Wconversion -Wstrict-prototypes -Wmissing-prototypes \
           -Wundef -Wvla -Wformat=2 -Wimplicit-fallthrough -Wpointer-arith -Wwrite-strings \
           -Wswitch-enum -Wcast-qual -Wnull-dereference
-ifeq ($(findstring clang,$(CC)),)
+ifeq ($(CLANG),)
 WARN   += -Wlogical-op -Wduplicated-cond -Wduplicated-branches -Warith-conversion
 endif
 ifeq ($(VARIANT),pgo)
 WARN   := -w# inlining across files makes the compiler suspect what `release` has been checked for
-AR     := gcc-ar
+AR     := $(CC:gcc%=gcc-ar%)
 endif
 # In a tarball dist/commit has id and time of the commit; in a checkout git says them.
 COMMIT    := $(shell grep -sv Format dist/commit || git log -1 --format='%H %ct' 2>/dev/null || echo unknown 0)
 REVISION  := $(shell echo $(COMMIT) | cut -c1-12 | cut -d' ' -f1)
 COMMITTED := $(lastword $(COMMIT))
-FLAGS  := -std=gnu17 $(opt_$(VARIANT)) $(WARN) -fno-common -fno-strict-aliasing -fno-omit-frame-pointer \
+FLAGS  := -std=gnu23 $(opt_$(VARIANT)) $(WARN) -fstrict-flex-arrays=3 -fno-strict-aliasing -fno-omit-frame-pointer \
           -ffp-contract=off $(TUNE) -D_GNU_SOURCE $(LIB_CFLAGS) $(CFLAGS)
 override LDFLAGS += -Wl,-z,relro,-z,now,--as-needed
 ifneq ($(findstring MINIDB_LIBC_MALLOC,$(FLAGS)),)
@@ -97,7 +101,7 @@ LIBS    := $(filter-out -ljemalloc,$(LIBS))
 endif
 # Unless the program asks for glibc's 8 MiB, musl gives a thread a stack of 128 KiB.
 LDLIBS  += $(LIB_DIRS) $(LIB_RPATH) $(LIBS) -lpthread -lm -Wl,-z,stack-size=8388608
-B      := build/$(VARIANT)$(if $(findstring clang,$(CC)),-clang)$(CROSS:%=-%)
+B      := build/$(VARIANT)$(addprefix -,$(or $(CROSS),$(CLANG)))
 
 # ccache is used where it is installed (CCACHE= does without).  Its objects do not name the folder of
 # the tree, so that they serve other clones as well.
@@ -119,10 +123,12 @@ MAKEFLAGS += --no-builtin-rules
 all: $(addprefix $(if $(CROSS),$(B),build)/,minidb minidb-cli)   ## build the optimised build/minidb and build/minidb-cli
 
 # Rebuild everything when compiler, flags or libraries change; but first say what is missing.
-built_with = $(strip $(CC) $(filter-out -Werror,$(FLAGS)) $(LIB_DIRS) $(LIBS))
-refuse     = $(if $1,$(error cannot build with these libraries: $1; run tools/deps.sh $(if $(CROSS),arm64,build)))
+built_with = $(strip $(CC) $(shell $(CC) -dumpversion 2>/dev/null) $(filter-out -Werror,$(FLAGS)) $(LIB_DIRS) $(LIBS))
+refuse     = $(if $1,$(error $1))
+lacking    = $(if $1,cannot build with these libraries: $1; run tools/deps.sh $(if $(CROSS),arm64,build))
 $(B)/flags: FORCE
-	$(call refuse,$(shell echo '$(built_with)' | cmp -s - $@ || $(libraries) missing))
+	$(call refuse,$(shell tools/compiler.sh check $(CC) 2>&1))
+	$(call refuse,$(call lacking,$(shell echo '$(built_with)' | cmp -s - $@ || $(libraries) missing)))
 	@mkdir -p $(@D); echo '$(built_with)' | cmp -s - $@ || echo '$(built_with)' > $@
 
 # The project's checks make errors of warnings (WERROR=1).  That changes no object, so they compile
@@ -148,16 +154,6 @@ OBJS  += $$(objs_$(1))
 endef
 Q := @
 $(foreach l,$(LAYERS),$(eval $(call layer,$(l))))
-
-# The page that a node shows of itself (node/http_monitor.h) is a file like any other; here it becomes C.
-$(B)/src/node/page.c: src/node/page.html
-	@mkdir -p $(@D)
-	@{ echo '#include "node/http_monitor.h"'; echo 'const char monitor_page[] = {'; \
-	   od -An -v -td1 $< | sed 's/\([0-9]\)\( \|$$\)/\1,\2/g'; \
-	   echo '}; const size_t monitor_page_size = sizeof(monitor_page);'; } > $@
-$(B)/src/node/page.o: $(B)/src/node/page.c $(B)/flags $(B)/inc/node/.ok
-	$(Q)$(COMPILE) $(FLAGS) -I$(B)/inc/node -MMD -MP -c $< -o $@
-$(B)/libnode.a: $(B)/src/node/page.o
 
 # Programs: main.c is no part of its layer's library, so that tests have a main of their own.
 $(patsubst %,$(B)/src/%.o,node/main node/host cli/cli): DEFS := -DMINIDB_REVISION='"$(REVISION)"'
@@ -195,7 +191,8 @@ lib:                               ## build the client library: build/release/li
 	@$(MAKE) --no-print-directory VARIANT=release CC=gcc B=build/release build/release/libminidb.so build/release/libminidb.a
 .PHONY: lib
 
-ARM64 := CC=aarch64-linux-gnu-gcc
+# Debian's cross compiler is too old, so clang takes its place.
+ARM64 := CC='clang --target=aarch64-linux-gnu'
 .PHONY: arm64
 arm64:                             ## build for arm64 on another machine: build/release-aarch64/minidb and minidb-cli
 	@tools/deps.sh arm64

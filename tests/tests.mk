@@ -34,7 +34,7 @@ $(B)/tests/% $(B)/sim/% $(B)/mutants/% $(B)/fuzz/%: \
   override LDFLAGS += $(if $(filter %/read_your_writes_test,$@),,$(with_lld))
 endif
 
-.PHONY: run test soak check precommit unit unit-build purity lint lint-new docs format fuzz fuzz-build fuzz-run
+.PHONY: run test soak check precommit unit unit-build purity lint lint-files docs format fuzz fuzz-build fuzz-run
 
 # ── a cluster to try ────────────────────────────────────────────────────────────────────────────
 NODES ?= 3
@@ -88,8 +88,8 @@ test-arm64:                        ## under qemu-user: unit tests, tables of com
 # The longest random tests run a tenth of their rounds there (test_rounds).
 $(B)/emulated/%: $(B)/% tests/tests.mk
 	@mkdir -p $(@D)
-	@printf '#!/bin/sh\nexec qemu-$(CPU) -cpu neoverse-n1 -p 65536 -L /usr/$(MACHINE) -E TEST_ROUNDS_PERCENT=10 -E LD_LIBRARY_PATH=%q %q "$$@"\n' \
-	  "$$PWD/$(FOREIGN)/lib/$(MACHINE)" "$$PWD/$<" >$@ && chmod +x $@
+	@printf '#!/bin/sh\nexec qemu-$(CPU) -cpu neoverse-n1 -p 65536 -L /usr/$(MULTIARCH) -E TEST_ROUNDS_PERCENT=10 -E LD_LIBRARY_PATH=%q %q "$$@"\n' \
+	  "$$PWD/$(FOREIGN)/lib/$(MULTIARCH)" "$$PWD/$<" >$@ && chmod +x $@
 ifneq ($(CROSS),)
 UNIT_TESTS := $(UNIT_TESTS:$(B)/%=$(B)/emulated/%)
 endif
@@ -132,41 +132,44 @@ direction: $(LAYERS:%=$(B)/lib%.a)
 	  | sed 's/^/not a listed question in plan.c: /' | grep .
 
 # ── style ───────────────────────────────────────────────────────────────────────────────────────
-C_FILES = $(shell git ls-files --cached --others --exclude-standard '*.c' '*.h')
+files   = $(wildcard $(shell git ls-files --cached --others --exclude-standard $1))
+C_FILES = $(call files,'*.c' '*.h')
 # The table of options is compared with the program's, where there is one: not with yesterday's.
-lint: $(wildcard build/minidb)     ## check format and style; new files more closely (CHANGED=1: only those not committed)
+lint: $(wildcard build/minidb)     ## check format and style (CHANGED=1: run the slow linters only on what is not committed)
 	@clang-format-22 --dry-run -Werror $(C_FILES)
 	@$(PYTHON) tools/tidy.py
 	@$(PYTHON) tests/mutants/patches.py
 	@$(PYTHON) tools/docs.py --check
-	@new=$$(tools/new_files.py $(if $(CHANGED),--changed)) && $(MAKE) --no-print-directory NEW="$$(echo $$new)" lint-new
+	@$(MAKE) --no-print-directory $(if $(CHANGED),LINT_SINCE=HEAD LINT_TURN=) lint-files
 
 docs: build/minidb                 ## write the pages that are made from tables: commands, events, options
 	@$(PYTHON) tools/docs.py
 
-# What came after the first release has four more linters (tools/new_files.py).  clang-tidy takes
-# seconds a file: one that it found clean is looked at again when it, or a header of it, has changed.
-# LINT_SINCE=commit leaves out the C files that are as they were then.  LINT_TURN=number keeps every
-# eighth of those, since a changed header can cause a finding in them.
+# clang-tidy takes seconds a file: one that it found clean is looked at again when it, or a header of
+# it, has changed.  LINT_SINCE=commit leaves out the C files that are as they were then.
+# LINT_TURN=number keeps every eighth of those, since a changed header can cause a finding in them.
+ifneq ($(filter lint-files,$(MAKECMDGOALS)),)
 lint_changed := $(if $(LINT_SINCE),$(shell git diff --name-only $(LINT_SINCE) -- && git ls-files -o --exclude-standard || echo %),%)
 lint_turn := $(if $(LINT_TURN),$(shell git ls-files '*.c' | awk 'NR % 8 == $(LINT_TURN) % 8'))
-LINT_C  := $(patsubst %,build/lint/%.clean,$(filter $(lint_changed) $(lint_turn),$(filter %.c,$(NEW))))
-LINT_PY := $(filter %.py,$(NEW))
-LINT_TYPED := $(filter-out tests/%,$(LINT_PY))# they may call older modules, which have no types
-LINT_SH := $(filter %.sh,$(NEW))
-LINT_GO := $(if $(shell command -v gofmt),$(filter %.go,$(NEW)))
-lint-new: $(LINT_C)
+linted   = $(filter $(if $(CHANGED),$(lint_changed),%),$(call files,$1))
+LINT_C  := $(patsubst %,build/lint/%.clean,$(filter $(lint_changed) $(lint_turn),$(call files,'*.c')))
+LINT_PY := $(call linted,'*.py')
+LINT_TYPED := $(filter-out tests/%,$(LINT_PY))
+LINT_SH := $(call linted,'*.sh' .ci/run 'dist/debian/*.post*' 'dist/debian/*.pre*')
+LINT_GO := $(if $(shell command -v gofmt),$(call linted,'*.go'))
+endif
+lint-files: $(LINT_C)
 	@$(if $(LINT_PY),flake8 --max-line-length 100 $(LINT_PY))
 	@$(if $(LINT_TYPED),MYPYPATH=bench:tests/e2e mypy --no-error-summary --cache-dir build/lint/mypy \
 	  --strict --allow-untyped-calls --follow-imports silent $(LINT_TYPED))
 	@$(if $(LINT_SH),shellcheck $(LINT_SH))
 	@$(if $(LINT_GO),! gofmt -d $(LINT_GO) | grep .)
-LINT_FLAGS := -std=gnu17 -D_GNU_SOURCE $(LIB_CFLAGS) -Iinclude -Isrc -Itests/unit -Itests/sim -Itests
+LINT_FLAGS := -std=gnu23 -D_GNU_SOURCE $(LIB_CFLAGS) -Iinclude -Isrc -Itests/unit -Itests/sim -Itests
 # The analyzer follows paths in full depth for what is about to be committed, and in a soak.
 LINT_DEPTH := $(if $(CHANGED)$(SOAK),,-Xclang -analyzer-config -Xclang max-nodes=4000)
 $(LINT_C): build/lint/%.clean: % .clang-tidy
 	@mkdir -p $(@D)
-	@clang-tidy --quiet $< -- $(LINT_FLAGS) $(LINT_DEPTH) -Wp,-dependency-file,$@.d,-MT,$@,-MP \
+	@clang-tidy-22 --quiet $< -- $(LINT_FLAGS) $(LINT_DEPTH) -Wp,-dependency-file,$@.d,-MT,$@,-MP \
 	  2>$@.err || { cat $@.err; rm -f $@; exit 1; }
 	@sed -i '1,2s| /.*/$<||' $@.d # the only absolute path: the tree may move
 	@touch $@
@@ -222,7 +225,7 @@ $(sim_parts) $(SIMS:=.o) $(SIM_TESTS:=.o): $(B)/sim/%.o: tests/sim/%.c $(B)/flag
 ifeq ($(VARIANT),asan)
 $(OBJS) $(machine_objs) $(sim_parts): private FLAGS += -O1 -w
 # A test's own code is the reverse, and compiles sooner with a call for each check.
-ifeq ($(findstring clang,$(CC)),)
+ifeq ($(CLANG),)
 $(UNIT_TESTS:=.o) $(SIM_TESTS:=.o): private FLAGS += --param asan-instrumentation-with-call-threshold=0
 endif
 # The same checks in objects of half the size: a finding is SIGILL at its line, without a message.
@@ -232,7 +235,7 @@ FLAGS += $(if $(UBSAN_TRAPS),$(addprefix -fno-sanitize=,null object-size pointer
 endif
 $(B)/sim/libsim.a: $(sim_parts)
 	@rm -f $@; $(AR) rcs $@ $^
-$(SIM_TESTS:=.o): private FLAGS += -Og -g1 $(if $(findstring clang,$(CC)),,-Wno-format-truncation)
+$(SIM_TESTS:=.o): private FLAGS += -Og -g1 $(if $(CLANG),,-Wno-format-truncation)
 $(SIMS) $(SIM_TESTS): %: %.o $(B)/sim/libsim.a $(libs)
 	$(Q)$(CC) $(FLAGS) $(filter %.o %.a,$^) $(LDFLAGS) $(LDLIBS) -o $@
 .PHONY: sim sim-build sim-points bench bench-more model

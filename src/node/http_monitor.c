@@ -77,10 +77,13 @@ static void answer_status(struct node *node, struct buffer *body, struct http_an
 
 static void answer_page(struct http_answer *answer)
 {
+    static const unsigned char page[] = {
+#embed "page.html"
+    };
     answer->type = "text/html; charset=utf-8";
     answer->extra = "Content-Security-Policy: default-src 'none'; connect-src 'self'; "
                     "style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:\r\n";
-    answer->body = slice_make(monitor_page, monitor_page_size);
+    answer->body = slice_make((const char *)page, sizeof(page));
 }
 
 static void answer(struct node *node, struct slice path)

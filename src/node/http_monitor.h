@@ -13,9 +13,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
-
-#include <stdbool.h>
 #include <stddef.h>
 
 struct buffer;
@@ -25,7 +22,7 @@ struct survey;
 
 /* Opens the metrics-port on the same addresses as the client port, unless it is unset or already
  * open.  On failure returns a negative value, with a one-line reason in `error`. */
-MUST_USE int monitor_listen(struct node *node, char *error, size_t error_size);
+[[nodiscard]] int monitor_listen(struct node *node, char *error, size_t error_size);
 /* Handles an I/O event of the HTTP server, for which monitor_owns has returned true. */
 void monitor_on_event(struct node *node, const struct io_event *event);
 bool monitor_owns(const struct node *node, const struct io_event *event);
@@ -41,7 +38,3 @@ void monitor_history_write(struct node *node, struct buffer *out);
  * Free it only after the cluster's pending requests to other nodes; NULL is allowed. */
 void monitor_survey_write(struct node *node, struct buffer *out);
 void monitor_survey_free(struct survey *survey);
-
-/* The status page, page.html, which the build embeds in the program. */
-extern const char monitor_page[];
-extern const size_t monitor_page_size;

@@ -27,7 +27,7 @@ $(mutated_objs): $(M)/%.o: $(M)/%.c $(B)/%.o $(filter %.h,$(copies)) tests/mutan
 $(M)/chosen.o: tests/mutants/chosen.c tests/mutants/mutant.h $(B)/flags
 	@mkdir -p $(@D)
 	$(Q)$(COMPILE) $(MUTANT_FLAGS) -c $< -o $@
-$(M)/libmutants.a: $(mutated_objs) $(M)/chosen.o $(sound_objs) $(B)/src/node/page.o
+$(M)/libmutants.a: $(mutated_objs) $(M)/chosen.o $(sound_objs)
 	@rm -f $@; $(AR) rcs --thin $@ $^
 
 $(M)/minidb: $(B)/src/node/main.o $(M)/libmutants.a
