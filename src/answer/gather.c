@@ -8,6 +8,8 @@
  */
 #include "answer/gather.h"
 
+#include <stdckdint.h>
+
 #include "base/assert.h"
 #include "base/limits.h"
 #include "base/mem.h"
@@ -260,7 +262,7 @@ static void take_scalar(struct gather *gather, struct slice resp)
     }
     struct slice kept = buffer_slice(&gather->answer);
     if (is_number && kept.data[0] == ':') {
-        (void)__builtin_add_overflow(gather->sum, number, &gather->sum);
+        (void)ckd_add(&gather->sum, gather->sum, number);
     } else if (!slice_equal(kept, resp)) {
         gather_error(gather, slice_from("ERR the partitions gave different answers"));
     }

@@ -64,7 +64,7 @@ uint32_t gather_parts_left(const struct gather *gather);
 /* ── for answers.c ───────────────────────────────────────────────────────────────────────────── */
 
 /* A part's answer in RESP3; true when it was the last one missing. */
-MUST_USE bool gather_take(const struct asker *part, struct slice resp);
+[[nodiscard]] bool gather_take(const struct asker *part, struct slice resp);
 /* Who wants the whole, and what was asked. */
 const struct command *gather_asker(const struct gather *gather, struct asker *out);
 void gather_write(const struct gather *gather, struct reply *reply);

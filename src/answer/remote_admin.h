@@ -58,9 +58,9 @@ struct ask {
 void remote_admin_send(struct asks *asks, const struct ask *ask, uint64_t now_ms);
 /* Sends an admin command with ON to the other nodes that `plan` names.  Returns true if this node
  * has to run it too, and answer the updated *asker.  `asks` is NULL on a standalone node. */
-MUST_USE bool remote_admin_fan_out(struct asks *asks, const struct command_ctx *ctx,
-                                   const struct on_plan *plan, struct asker *asker,
-                                   uint32_t request_timeout_ms, uint64_t now_ms);
+[[nodiscard]] bool remote_admin_fan_out(struct asks *asks, const struct command_ctx *ctx,
+                                        const struct on_plan *plan, struct asker *asker,
+                                        uint32_t request_timeout_ms, uint64_t now_ms);
 
 /* A callback that runs another node's admin command, and answers ask->asker now or later. */
 typedef void remote_admin_run_fn(void *owner, const struct ask *ask);

@@ -10,7 +10,7 @@
 #include "services/host/host.h"
 #include "services/table.h"
 
-_Static_assert((int)GATHER_NAME_BYTES == (int)HOST_ID_MAX, "a node's name fits");
+static_assert((int)GATHER_NAME_BYTES == (int)HOST_ID_MAX, "a node's name fits");
 
 static uint32_t timeout_of(const struct command *command, uint32_t request_timeout_ms)
 {

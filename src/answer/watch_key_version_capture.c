@@ -17,7 +17,7 @@ struct watching {
     uint64_t unwatched;
     uint32_t count;
     /* The watched keys.  Their bytes follow this array in the same allocation. */
-    struct slice keys[];
+    struct slice keys[] COUNTED_BY(count);
 };
 
 struct asker watching_asker(struct conn *conn, uint64_t ticket, uint32_t argc,

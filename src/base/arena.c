@@ -13,7 +13,7 @@ struct arena_chunk {
     size_t size; /* bytes behind this header */
 };
 
-_Static_assert(sizeof(struct arena_chunk) % ARENA_ALIGNMENT == 0, "memory begins aligned");
+static_assert(sizeof(struct arena_chunk) % ARENA_ALIGNMENT == 0, "memory begins aligned");
 
 static void arena_use(struct arena *arena, struct arena_chunk *chunk)
 {

@@ -3,6 +3,7 @@
  */
 #pragma once
 
+#include "base/compiler.h"
 #include "base/mem.h"
 
 /* Grows the array if it is full, so that items[count] can be written.  `first` is the initial
@@ -11,6 +12,6 @@
     do {                                                                                           \
         if (UNLIKELY((count) == (capacity))) {                                                     \
             (capacity) = (capacity) == 0 ? (first) : 2 * (capacity);                               \
-            (items) = mem_realloc(items, (capacity) * sizeof(__typeof__(*(items))));               \
+            (items) = mem_realloc(items, (capacity) * sizeof(typeof(*(items))));                   \
         }                                                                                          \
     } while (0)

@@ -15,7 +15,7 @@ __attribute__((weak)) void panic_tell(const char *what);
 /* Prints the line to stderr, and tells. */
 COLD void panic_say(const char *what);
 /* Says so in one line and aborts.  Never returns. */
-NORETURN COLD void panic_fail(const char *file, int line, const char *condition);
+[[noreturn]] COLD void panic_fail(const char *file, int line, const char *condition);
 
 #define ASSERT(condition)                                                                          \
     do {                                                                                           \

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 
 #include <stdarg.h>
+#include <stdckdint.h>
 #include <stdio.h>
 
 enum { BUFFER_FIRST_BYTES = 64 };
@@ -20,11 +21,11 @@ void buffer_free(struct buffer *buffer)
 void buffer_grow(struct buffer *buffer, size_t more)
 {
     size_t needed = 0;
-    bool overflow = __builtin_add_overflow(buffer->size, more, &needed);
+    bool overflow = ckd_add(&needed, buffer->size, more);
     ASSERT(!overflow);
     size_t capacity = buffer->capacity == 0 ? BUFFER_FIRST_BYTES : buffer->capacity;
     while (capacity < needed) {
-        overflow = __builtin_mul_overflow(capacity, (size_t)2, &capacity);
+        overflow = ckd_mul(&capacity, capacity, (size_t)2);
         ASSERT(!overflow);
     }
     buffer->data = mem_realloc(buffer->data, capacity);

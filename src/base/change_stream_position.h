@@ -11,10 +11,8 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/slice.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct position {
@@ -29,7 +27,7 @@ enum { POSITION_TEXT_BYTES = 33 };
 /* Formats the position in `to` as its stream id, a dash and its commit timestamp, without a
  * terminating NUL, and returns that text. */
 struct slice position_write(struct position position, char to[POSITION_TEXT_BYTES]);
-MUST_USE bool position_read(struct slice text, struct position *out);
+[[nodiscard]] bool position_read(struct slice text, struct position *out);
 
 static inline uint32_t position_source(struct position position)
 {
@@ -38,7 +36,7 @@ static inline uint32_t position_source(struct position position)
 
 /* Parses a source id, which is the first 8 hex digits of a position.  Returns false if the text is
  * malformed. */
-MUST_USE bool position_source_read(struct slice text, uint32_t *out);
+[[nodiscard]] bool position_source_read(struct slice text, uint32_t *out);
 /* Returns the history id for one run of a standalone node's process.  It always differs from
  * `cluster`, the history id of a cluster that the node may start later. */
 uint64_t position_history_of_run(uint64_t cluster, uint64_t random);

@@ -3,7 +3,6 @@
  */
 #include "base/crc_fold.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 typedef uint64_t block __attribute__((vector_size(CRC_FOLDED_BYTES)));

@@ -88,8 +88,8 @@ enum {
     UNSETTLED_DATABASE_AT = DATABASE_PREFIX_BYTES_MIN + 4,
     UNSETTLED_KEY_BYTES = UNSETTLED_DATABASE_AT + 26,
 };
-_Static_assert(DATABASES_MAX <= 1 << 12, "a prefix has twelve bits for a high database");
-_Static_assert(KEY_BYTES_MAX + DATABASE_PREFIX_BYTES_MAX == KEY_FORM_BYTES_MAX, "a key fits");
+static_assert(DATABASES_MAX <= 1 << 12, "a prefix has twelve bits for a high database");
+static_assert(KEY_BYTES_MAX + DATABASE_PREFIX_BYTES_MAX == KEY_FORM_BYTES_MAX, "a key fits");
 
 /* The marker that begins a key's database prefix.  It was chosen at random, so that no key written
  * before databases were supported begins with it. */

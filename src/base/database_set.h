@@ -5,7 +5,6 @@
 
 #include "base/limits.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

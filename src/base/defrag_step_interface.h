@@ -10,9 +10,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
-
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -45,7 +42,7 @@ static inline bool mover_has_budget(const struct mover *mover)
  * `is_shared` says that it belongs to a value with several owners. */
 bool mover_wants(struct mover *mover, const void *block, size_t size, bool is_shared);
 /* Moves a block for which mover_wants returned true, and returns its new address. */
-MUST_USE void *mover_move(struct mover *mover, void *block, size_t size);
+[[nodiscard]] void *mover_move(struct mover *mover, void *block, size_t size);
 /* Moves the block if mover_wants says so, and returns its current address.  The caller must hold
  * the only pointer to the block. */
-MUST_USE void *mover_offer(struct mover *mover, void *block, size_t size, bool is_shared);
+[[nodiscard]] void *mover_offer(struct mover *mover, void *block, size_t size, bool is_shared);

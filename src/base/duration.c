@@ -3,6 +3,9 @@
  */
 #include "base/duration.h"
 
+#include <stdckdint.h>
+
+#include "base/compiler.h"
 #include "base/text.h"
 
 enum { DECIMALS_MAX = 6 };
@@ -54,9 +57,8 @@ bool duration_parse(struct slice text, enum duration_unit bare, enum duration_un
     }
     uint64_t unit = end == text.size ? bare : unit_us(slice_make(text.data + end, text.size - end));
     uint64_t us = 0;
-    if (unit == 0 || fraction * unit % scale != 0 || __builtin_mul_overflow(whole, unit, &us) ||
-        __builtin_add_overflow(us, fraction * unit / scale, &us) || us > INT64_MAX ||
-        us % wanted != 0) {
+    if (unit == 0 || fraction * unit % scale != 0 || ckd_mul(&us, whole, unit) ||
+        ckd_add(&us, us, fraction * unit / scale) || us > INT64_MAX || us % wanted != 0) {
         return false;
     }
     *out = us / wanted;

@@ -3,7 +3,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/slice.h"
 
 #include <stdint.h>
@@ -14,5 +13,5 @@ enum duration_unit { DURATION_US = 1, DURATION_MS = 1000, DURATION_S = 1000000 }
 /* Parses a decimal number with an optional unit (default `bare`), and stores it in `wanted` units,
  * at most INT64_MAX.  Returns false if the text is not a duration, or not a whole number of
  * `wanted` units. */
-MUST_USE bool duration_parse(struct slice text, enum duration_unit bare, enum duration_unit wanted,
-                             uint64_t *out);
+[[nodiscard]] bool duration_parse(struct slice text, enum duration_unit bare,
+                                  enum duration_unit wanted, uint64_t *out);

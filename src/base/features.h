@@ -17,7 +17,6 @@
 
 #include "base/compiler.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The cluster versions.  Version n is written "0.n", and was introduced by release 0.n.0. */

@@ -14,9 +14,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
-
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The limits of coordinates, in degrees.  The limit of latitudes is that of the Web Mercator
@@ -56,8 +53,8 @@ struct geo_shape {
 void geo_polygon_centre(struct geo_shape *shape);
 /* Returns whether the shape contains the point.  If so, *out_distance is the point's distance from
  * the shape's centre. */
-MUST_USE bool geo_shape_contains(const struct geo_shape *shape, struct geo_point point,
-                                 double *out_distance);
+[[nodiscard]] bool geo_shape_contains(const struct geo_shape *shape, struct geo_point point,
+                                      double *out_distance);
 
 /* The map squares that together cover a search area.  Each square is a range of scores [min,
  * max). */

@@ -8,10 +8,8 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/slice.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { HMAC_BYTES = 32 };
@@ -24,4 +22,4 @@ void hmac_free(struct hmac *hmac); /* NULL is allowed */
 void hmac_make(struct hmac *hmac, const struct slice *parts, uint32_t count,
                uint8_t out[HMAC_BYTES]);
 /* Takes the same time wherever they differ. */
-MUST_USE bool hmac_is_equal(const void *a, const void *b, size_t size);
+[[nodiscard]] bool hmac_is_equal(const void *a, const void *b, size_t size);

@@ -7,7 +7,7 @@
 #include "base/hash.h"
 #include "base/text.h"
 
-_Static_assert(FAMILY_NAMES_MAX == 32 && FAMILIES_TEXT_BYTES_MAX == 1024, "the errors say so");
+static_assert(FAMILY_NAMES_MAX == 32 && FAMILIES_TEXT_BYTES_MAX == 1024, "the errors say so");
 static const char too_long[] = "the rules have more than 1024 characters";
 
 /* ── parsing ─────────────────────────────────────────────────────────────────────────────────── */

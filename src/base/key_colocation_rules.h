@@ -21,7 +21,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/limits.h"
 #include "base/slice.h"
 
@@ -53,7 +52,7 @@ struct families {
 
 /* Parses the untrusted text of the `together` option, which keeps related keys in one Raft group.
  * Returns NULL on success, or else an error message, and then leaves `out` unchanged. */
-MUST_USE const char *families_parse(struct slice text, struct families *out);
+[[nodiscard]] const char *families_parse(struct slice text, struct families *out);
 /* Returns whether `text`, a value of the `together` option, names no keys to keep together, or
  * parses to the same rules as `families`. */
 bool families_satisfy(const struct families *families, struct slice text);

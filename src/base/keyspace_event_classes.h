@@ -6,7 +6,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/slice.h"
 
 #include <stdint.h>
@@ -34,7 +33,7 @@ enum event_class {
 
 /* Parses a value of notify-keyspace-events into a bit mask of classes.  Returns false if the text
  * has an unknown letter. */
-MUST_USE bool event_classes_read(struct slice text, uint32_t *out);
+[[nodiscard]] bool event_classes_read(struct slice text, uint32_t *out);
 /* A set of event classes as a NUL-terminated string: each letter appears once, in Redis's order. */
 struct event_letters {
     char text[CLASSES_COUNT + 1];

@@ -539,28 +539,27 @@ enum {
 /* Expiries are 48 bits of milliseconds; later ones are kept as this (the year 10889). */
 #define EXPIRE_MS_MAX ((1ull << 48) - 1)
 
-_Static_assert(KEY_MESSAGES_BYTES_MAX + 2 * ENTRY_BYTES_MAX < RELAY_BYTES_MAX,
-               "one item of a link");
-_Static_assert(KEY_MESSAGES_BYTES_MAX + ELEMENT_BYTES_MAX < RELAY_LONG_BYTES_MAX, "a long one");
-_Static_assert(ELEMENT_BYTES_MAX < TRANSFER_BLOCK_BYTES_MAX, "an element that is not cut");
-_Static_assert(ENTRY_BYTES_MAX < AOF_SEGMENT_BYTES, "an entry fits into one segment");
-_Static_assert(AOF_PENDING_BYTES_MAX > 2 * ENTRY_BYTES_MAX, "one entry never blocks the log");
-_Static_assert(PEER_LINKS_MAX - PEER_LINKS_INBOUND_MAX >=
-                   PEER_DIALED_MAX + PEER_TUNNELS_MAX + 2 * PEER_MEMBERS_MAX,
-               "all members can be dialed");
-_Static_assert(PEER_LINKS_INBOUND_MAX > 2 * PEER_MEMBERS_MAX + PEER_STRANGERS_MAX + PEER_JOINS_MAX,
-               "all members can dial us, whatever strangers do");
-_Static_assert(KEY_BYTES_MAX < VALUE_BYTES_MAX, "a key fits into an argument");
-_Static_assert(SESSIONS_BYTES_MAX + SESSIONS_LONG_BYTES_MAX + SESSION_CLIENTS_BYTES_MAX +
-                       SESSION_CLIENTS_LONG_BYTES_MAX + (16 << 10) <=
-                   SNAPSHOT_AUX_BYTES_MAX,
-               "sessions and a configuration fit beside a snapshot's keys");
-_Static_assert(SNAPSHOT_AUX_BYTES_MAX + (64 << 10) <= PEER_FRAME_BYTES_MAX, "and into a frame");
-_Static_assert(MEMBERSHIP_OUTBOX_MAX >= 2 * MEMBERSHIP_MEMBERS_MAX + 8,
-               "a farewell to everybody both ways, and a probe");
-_Static_assert(RAFT_PEERS_MAX >= 2 * RAFT_VOTERS_MAX, "a joint configuration fits");
-_Static_assert(RAFT_OUTBOX_MAX >= RAFT_PEERS_MAX * (RAFT_APPENDS_PER_STEP + 4),
-               "one step: appends, two heartbeats, a read answer and a vote for every peer");
+static_assert(KEY_MESSAGES_BYTES_MAX + 2 * ENTRY_BYTES_MAX < RELAY_BYTES_MAX, "one item of a link");
+static_assert(KEY_MESSAGES_BYTES_MAX + ELEMENT_BYTES_MAX < RELAY_LONG_BYTES_MAX, "a long one");
+static_assert(ELEMENT_BYTES_MAX < TRANSFER_BLOCK_BYTES_MAX, "an element that is not cut");
+static_assert(ENTRY_BYTES_MAX < AOF_SEGMENT_BYTES, "an entry fits into one segment");
+static_assert(AOF_PENDING_BYTES_MAX > 2 * ENTRY_BYTES_MAX, "one entry never blocks the log");
+static_assert(PEER_LINKS_MAX - PEER_LINKS_INBOUND_MAX >=
+                  PEER_DIALED_MAX + PEER_TUNNELS_MAX + 2 * PEER_MEMBERS_MAX,
+              "all members can be dialed");
+static_assert(PEER_LINKS_INBOUND_MAX > 2 * PEER_MEMBERS_MAX + PEER_STRANGERS_MAX + PEER_JOINS_MAX,
+              "all members can dial us, whatever strangers do");
+static_assert(KEY_BYTES_MAX < VALUE_BYTES_MAX, "a key fits into an argument");
+static_assert(SESSIONS_BYTES_MAX + SESSIONS_LONG_BYTES_MAX + SESSION_CLIENTS_BYTES_MAX +
+                      SESSION_CLIENTS_LONG_BYTES_MAX + (16 << 10) <=
+                  SNAPSHOT_AUX_BYTES_MAX,
+              "sessions and a configuration fit beside a snapshot's keys");
+static_assert(SNAPSHOT_AUX_BYTES_MAX + (64 << 10) <= PEER_FRAME_BYTES_MAX, "and into a frame");
+static_assert(MEMBERSHIP_OUTBOX_MAX >= 2 * MEMBERSHIP_MEMBERS_MAX + 8,
+              "a farewell to everybody both ways, and a probe");
+static_assert(RAFT_PEERS_MAX >= 2 * RAFT_VOTERS_MAX, "a joint configuration fits");
+static_assert(RAFT_OUTBOX_MAX >= RAFT_PEERS_MAX * (RAFT_APPENDS_PER_STEP + 4),
+              "one step: appends, two heartbeats, a read answer and a vote for every peer");
 
 /* The kernel allows a Unix socket no longer path. */
 enum { UNIX_SOCKET_PATH_BYTES_MAX = 107 };

@@ -5,7 +5,6 @@
 
 #include "base/assert.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -26,7 +25,7 @@ extern const char *malloc_conf;
 const char *malloc_conf = "thp:always";
 #endif
 
-NORETURN COLD static void out_of_memory(size_t size)
+[[noreturn]] COLD static void out_of_memory(size_t size)
 {
     char what[64];
     (void)snprintf(what, sizeof(what), "out of memory allocating %zu bytes", size);

@@ -7,22 +7,20 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/slice.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 /* Uninitialised memory of `size` bytes (size > 0), owned by the caller until mem_free. */
-MUST_USE void *mem_alloc(size_t size);
+[[nodiscard]] void *mem_alloc(size_t size);
 /* Zeroed memory. */
-MUST_USE void *mem_zalloc(size_t size);
+[[nodiscard]] void *mem_zalloc(size_t size);
 /* Zeroed memory aligned to `alignment` (a power of two); freed with mem_free. */
-MUST_USE void *mem_zalloc_aligned(size_t alignment, size_t size);
+[[nodiscard]] void *mem_zalloc_aligned(size_t alignment, size_t size);
 /* As realloc; `memory` may be NULL. */
-MUST_USE void *mem_realloc(void *memory, size_t size);
-MUST_USE char *mem_string(struct slice text); /* a copy that ends in a NUL */
+[[nodiscard]] void *mem_realloc(void *memory, size_t size);
+[[nodiscard]] char *mem_string(struct slice text); /* a copy that ends in a NUL */
 /* NULL is allowed. */
 void mem_free(void *memory);
 /* As mem_free, for a caller that knows the size it asked for (cheaper with jemalloc). */
@@ -37,9 +35,9 @@ size_t mem_good_size(size_t size);
 /* Whether it stands in a run of pages that has so much free room that it should go. */
 bool mem_is_sparse(const void *memory);
 /* The same bytes in another place, in the run of pages that is being filled. */
-MUST_USE void *mem_copy_densely(const void *memory, size_t size);
+[[nodiscard]] void *mem_copy_densely(const void *memory, size_t size);
 /* The same, and `memory` is freed. */
-MUST_USE void *mem_move(void *memory, size_t size);
+[[nodiscard]] void *mem_move(void *memory, size_t size);
 /* Bytes of the pages that hold allocations: never less than mem_allocated_bytes.  Refreshed
  * alike. */
 size_t mem_active_bytes(void);

@@ -11,8 +11,8 @@
 #include <arm_acle.h>
 #endif
 
-_Thread_local uint64_t seals_broken;
-_Thread_local uint64_t seals_restored;
+thread_local uint64_t seals_broken;
+thread_local uint64_t seals_restored;
 
 /* A function that updates a CRC-32C with one 8-byte word. */
 typedef uint64_t step_fn(uint64_t crc, uint64_t word);

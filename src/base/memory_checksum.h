@@ -15,14 +15,13 @@
 
 #include "base/slice.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The number of mismatches of in-memory checksums that this thread has found. */
-extern _Thread_local uint64_t seals_broken;
+extern thread_local uint64_t seals_broken;
 /* The number of memory corruptions that this thread has repaired on the spot and not yet logged.
  * Only lookup structures can be repaired like that: hash table buckets and tree branches. */
-extern _Thread_local uint64_t seals_restored;
+extern thread_local uint64_t seals_restored;
 
 /* Returns the 32-bit checksum of a number and some bytes. */
 uint32_t seal_sum(uint64_t number, struct slice bytes);

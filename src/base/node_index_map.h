@@ -13,7 +13,7 @@
 
 enum { NODE_INDEX_SLOTS = 512, NODE_INDEX_NONE = UINT16_MAX };
 
-_Static_assert((int)NODE_INDEX_SLOTS > (int)NODES_KNOWN_MAX, "a search ends at a free slot");
+static_assert((int)NODE_INDEX_SLOTS > (int)NODES_KNOWN_MAX, "a search ends at a free slot");
 
 struct node_index {
     /* The node number in each slot, or 0 if the slot is free. */

@@ -6,7 +6,6 @@
 
 #include "base/limits.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { NODE_SET_WORDS = (NODES_KNOWN_MAX + 63) / 64, NODE_SET_END = NODE_SET_WORDS * 64 };

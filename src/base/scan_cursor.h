@@ -26,7 +26,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { SHORT_CURSOR_BITS = 28 };

@@ -6,7 +6,6 @@
 
 #include "base/endian.h"
 
-#include <stdbool.h>
 #include <stdlib.h>
 
 struct heap {

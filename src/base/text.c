@@ -17,6 +17,7 @@
 #include <errno.h>
 #include <float.h>
 #include <math.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -39,8 +40,8 @@ bool text_to_u64(struct slice text, uint64_t *out)
     uint64_t value = 0;
     for (size_t i = 0; i < text.size; i++) {
         unsigned digit = (unsigned char)text.data[i] - (unsigned)'0';
-        if (digit > 9 || __builtin_mul_overflow(value, (uint64_t)10, &value) ||
-            __builtin_add_overflow(value, (uint64_t)digit, &value)) {
+        if (digit > 9 || ckd_mul(&value, value, (uint64_t)10) ||
+            ckd_add(&value, value, (uint64_t)digit)) {
             return false;
         }
     }
@@ -129,7 +130,7 @@ bool text_to_bytes(struct slice text, uint64_t *out)
     struct slice unit = { text.data + digits, text.size - digits };
     for (size_t i = 0; i < ARRAY_COUNT(units); i++) {
         if (slice_equal_nocase(unit, units[i].name)) {
-            return !__builtin_mul_overflow(value, units[i].factor, out);
+            return !ckd_mul(out, value, units[i].factor);
         }
     }
     return false;

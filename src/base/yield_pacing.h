@@ -8,7 +8,6 @@
 
 #include "base/compiler.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* The amount of work between two pauses: about a millisecond of parsing. */

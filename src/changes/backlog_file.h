@@ -15,8 +15,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 struct changes;
 struct data_dir_meta;
 

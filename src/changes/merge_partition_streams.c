@@ -60,7 +60,7 @@ struct merge {
     /* A hash table, by transaction id, of the change records of cross-group transactions that wait
      * for their decision.  This struct owns the chains. */
     struct part *parts[BUCKETS];
-    struct queue queues[];
+    struct queue queues[] COUNTED_BY(count);
 };
 
 static const char *record_at(const struct queue *queue, uint64_t offset)

@@ -38,8 +38,8 @@ struct merge_input merge_input(const struct merge *merge, uint32_t partition);
 /* Adds the next untrusted bytes of a partition's change records.  `marks` says up to which
  * timestamps they are complete, and is NULL if they are cut short.  Returns false if they are not
  * valid records, and then drops them and any earlier incomplete bytes. */
-MUST_USE bool merge_add(struct merge *merge, uint32_t partition, struct slice bytes,
-                        const struct change_marks *marks);
+[[nodiscard]] bool merge_add(struct merge *merge, uint32_t partition, struct slice bytes,
+                             const struct change_marks *marks);
 void merge_drop_cut(struct merge *merge, uint32_t partition);
 
 uint64_t merge_horizon(struct merge *merge);

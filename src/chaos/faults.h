@@ -10,12 +10,10 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/limits.h"
 #include "base/prng.h"
 #include "base/slice.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum fault_kind {
@@ -80,7 +78,8 @@ struct faults {
 void faults_init(struct faults *faults, uint64_t seed);
 /* Injects a fault for `duration_ns` from now.  Returns false if there are already too many
  * faults. */
-MUST_USE bool faults_add(struct faults *faults, const struct fault *fault, uint64_t duration_ns);
+[[nodiscard]] bool faults_add(struct faults *faults, const struct fault *fault,
+                              uint64_t duration_ns);
 /* Ends the injected network partition from `node`, or all partitions if `node` is 0.  Returns the
  * number of faults removed. */
 uint32_t faults_heal(struct faults *faults, uint64_t node);
@@ -106,7 +105,7 @@ bool faults_cuts(const struct faults *faults, uint64_t node, enum fault_way way)
 uint64_t faults_stream_delay_ns(struct faults *faults);
 /* Returns false if a UDP packet sent now is to be dropped, and stores its injected delay in
  * `*out_delay_ns`. */
-MUST_USE bool faults_packet_passes(struct faults *faults, uint64_t *out_delay_ns);
+[[nodiscard]] bool faults_packet_passes(struct faults *faults, uint64_t *out_delay_ns);
 
 struct faults_disk {
     uint64_t delay_ns;

@@ -3,6 +3,8 @@
  */
 #include "chaos/rate_limiter.h"
 
+#include <stdckdint.h>
+
 #include "base/assert.h"
 
 enum { NS_PER_S = 1000000000 };
@@ -11,7 +13,7 @@ enum { NS_PER_S = 1000000000 };
 static uint64_t scale(uint64_t value, uint64_t factor, uint64_t divisor)
 {
     uint64_t product = 0;
-    return LIKELY(!__builtin_mul_overflow(value, factor, &product))
+    return LIKELY(!ckd_mul(&product, value, factor))
                ? product / divisor
                : (uint64_t)((unsigned __int128)value * factor / divisor);
 }

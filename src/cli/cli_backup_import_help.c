@@ -2,6 +2,7 @@
  * cli_backup_import_help.c — the --help texts of backup, restore and import, and their section of
  * the program's general --help.
  */
+#include "base/compiler.h"
 #include "cli/cli_backup_import_options.h"
 
 #include <stdio.h>

@@ -8,10 +8,8 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "client/client.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { CLI_CONNECT_MS = 5000, CLI_REDIRECTS_MAX = 16 };
@@ -52,16 +50,16 @@ void cli_conn_take_login(struct cli_conn *conn, const struct slice *args, uint32
 /* Instead of cli_conn_init: the server, TLS, login and protocol of another one. */
 void cli_conn_init_like(struct cli_conn *conn, const struct cli_conn *other);
 /* Connects (closing what was open), authenticates, negotiates.  < 0: conn->error says why. */
-MUST_USE int cli_conn_open(struct cli_conn *conn);
+[[nodiscard]] int cli_conn_open(struct cli_conn *conn);
 void cli_conn_close(struct cli_conn *conn);
 /* Sends one command and waits for its reply, which is conn->link.parser.reply until the next call.
  * < 0: the connection is closed; -EINTR: by Ctrl-C. */
-MUST_USE int cli_conn_command(struct cli_conn *conn, const struct slice *args, uint32_t count);
+[[nodiscard]] int cli_conn_command(struct cli_conn *conn, const struct slice *args, uint32_t count);
 /* The same for a request that stands in conn->output. */
-MUST_USE int cli_conn_answer(struct cli_conn *conn);
-MUST_USE int cli_conn_answer_within(struct cli_conn *conn, int timeout_ms);
+[[nodiscard]] int cli_conn_answer(struct cli_conn *conn);
+[[nodiscard]] int cli_conn_answer_within(struct cli_conn *conn, int timeout_ms);
 /* Waits for whatever the server sends next, as cli_conn_command does. */
-MUST_USE int cli_conn_push(struct cli_conn *conn);
+[[nodiscard]] int cli_conn_push(struct cli_conn *conn);
 /* Takes the next reply out of what has been received.  MORE: receive first. */
 enum cli_parse cli_conn_next(struct cli_conn *conn);
 /* Receives once what is there, without waiting: bytes, 0 when there is nothing, < 0 (and closed)
@@ -72,10 +70,10 @@ int64_t cli_conn_flush(struct cli_conn *conn);
 /* cli_conn_command for a command that a person gave: it follows SELECT, logins and CONSISTENCY,
  * and redirects if asked to.  A transaction is never redirected: the other node would run its
  * commands one by one. */
-MUST_USE int cli_conn_send(struct cli_conn *conn, const struct slice *args, uint32_t count);
+[[nodiscard]] int cli_conn_send(struct cli_conn *conn, const struct slice *args, uint32_t count);
 /* Splits "host", "host:port" or "[::1]:port".  The host may be empty; without a port, *out_port
  * stays as it is. */
-MUST_USE bool cli_address_split(struct slice text, struct slice *out_host, uint16_t *out_port);
+[[nodiscard]] bool cli_address_split(struct slice text, struct slice *out_host, uint16_t *out_port);
 /* "127.0.0.1:7001", "[::1]:7001" or a path. */
 void cli_conn_name(const struct cli_conn *conn, char *out, size_t size);
 

@@ -19,9 +19,9 @@
 /* Each of these fills in what the command line has left empty, 0 or NULL, and does not look at the
  * other variables.  The results point into the environment.  If a value is invalid, they print a
  * message that names its variable, and return false. */
-MUST_USE bool cli_environment_address(struct slice *host, uint16_t *port,
-                                      struct client_node *socket);
-MUST_USE bool cli_environment_tls(struct cli_tls_options *tls);
+[[nodiscard]] bool cli_environment_address(struct slice *host, uint16_t *port,
+                                           struct client_node *socket);
+[[nodiscard]] bool cli_environment_tls(struct cli_tls_options *tls);
 /* Returns the user name of the environment, or NULL. */
 char *cli_environment_user(void);
 

@@ -5,9 +5,7 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The parts of a URL of the form redis[s]://[[user]:password@]host[:port][/database]. */
@@ -24,7 +22,7 @@ struct cli_url {
 /* Parses a URL.  Returns NULL on success, or an error message that never quotes the URL, which may
  * hold a password.  `out` must be zeroed or the result of an earlier call, and must be freed even
  * after an error. */
-MUST_USE const char *cli_url_parse(const char *text, struct cli_url *out);
+[[nodiscard]] const char *cli_url_parse(const char *text, struct cli_url *out);
 void cli_url_free(struct cli_url *url);
 
 /* Reads a password as exactly one line of standard input; on a terminal it prompts and turns off

@@ -35,11 +35,11 @@ void cli_node_pool_renew_with(struct cli_node_pool *nodes, struct minidb_feed *f
 void cli_node_pool_pass(struct cli_node_pool *nodes);
 /* Connects to any node that answers, trying all of them for up to CLI_RETRY_TIMEOUT_MS.  Returns a
  * negative value on failure, with the reason in conn->error. */
-MUST_USE int cli_node_pool_open(struct cli_node_pool *nodes, struct cli_conn *conn);
+[[nodiscard]] int cli_node_pool_open(struct cli_node_pool *nodes, struct cli_conn *conn);
 /* Connects to any node that answers, trying for up to `timeout_ms` but at least once.  On failure
  * it returns the error of the last cli_conn_open. */
-MUST_USE int cli_node_pool_open_within(struct cli_node_pool *nodes, struct cli_conn *conn,
-                                       uint32_t timeout_ms);
+[[nodiscard]] int cli_node_pool_open_within(struct cli_node_pool *nodes, struct cli_conn *conn,
+                                            uint32_t timeout_ms);
 /* Returns true if an error reply is transient, so that a retry may succeed: for example, a leader
  * has failed or a node is starting. */
 bool cli_error_is_transient(struct slice error);

@@ -31,4 +31,4 @@ void cli_report_fetch(const struct cli_conn *like, struct slice id, struct slice
 /* Sends the command whose space-separated arguments are in `words`, and waits a few seconds at
  * most.  Returns false, with the reason in conn->error, unless a reply of type `kind` arrives.  The
  * connection stays open after an error reply. */
-MUST_USE bool cli_ask(struct cli_conn *conn, const char *words, enum cli_kind kind);
+[[nodiscard]] bool cli_ask(struct cli_conn *conn, const char *words, enum cli_kind kind);

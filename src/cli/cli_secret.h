@@ -7,14 +7,10 @@
  */
 #pragma once
 
-#include "base/compiler.h"
-
-#include <stdbool.h>
-
 /* Looks up the password for the variable `name`.  The caller frees *out_secret; *out_file points
  * into the environment.  Each is NULL if not set.  On an error it prints a message and returns
  * false. */
-MUST_USE bool cli_secret_find(const char *name, char **out_secret, const char **out_file);
+[[nodiscard]] bool cli_secret_find(const char *name, char **out_secret, const char **out_file);
 /* Rereads *secret from `file`, unless `file` is NULL.  The old secret is kept while the file is
  * missing or empty, as happens while it is being replaced. */
 void cli_secret_renew(const char *file, char **secret);

@@ -3,6 +3,7 @@
  */
 #include "cli/cli_tls.h"
 
+#include "base/compiler.h"
 #include "base/mem.h"
 #include "cli/cli_error_throttle.h"
 #include "cli/cli_secret.h"

@@ -27,7 +27,7 @@ bool cli_tls_flag(struct cli_tls_options *options, const char *name);
 bool cli_tls_value(struct cli_tls_options *options, const char *name, const char *value);
 /* Loads the certificates into a new *out_tls, which the caller frees and which is NULL if TLS is
  * off.  On an error it prints a message and returns false. */
-MUST_USE bool cli_tls_open(const struct cli_tls_options *options, struct client_tls **out_tls);
+[[nodiscard]] bool cli_tls_open(const struct cli_tls_options *options, struct client_tls **out_tls);
 /* Returns when the client certificate or its authority expires, whichever is first, in seconds
  * since 1970, or 0 if there is no certificate.  `tls` must come from cli_tls_open. */
 int64_t cli_tls_expiry_s(const struct client_tls *tls);

@@ -3,8 +3,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 /* Prints the --help of `tool`.  Returns false if it is none of these three. */
 bool cli_tool_help(const char *tool);
 /* Prints the sections on safe-to-stop and changes of the program's general --help. */

@@ -9,6 +9,7 @@
  */
 #include "client/client_change_feed.h"
 
+#include "base/compiler.h"
 #include "base/mem.h"
 #include "base/trim_bom_and_newlines.h"
 #include "client/client.h"

@@ -12,7 +12,7 @@ enum {
     HEADER_BYTES_MAX = 1 + POSITION_TEXT_BYTES + 3 * (1 + DIGITS_MAX) + 2,
 };
 
-_Static_assert(MINIDB_POSITION_SIZE == POSITION_TEXT_BYTES + 1, "a position and its NUL");
+static_assert(MINIDB_POSITION_SIZE == POSITION_TEXT_BYTES + 1, "a position and its NUL");
 
 void client_commit_free(struct client_commit *commit)
 {

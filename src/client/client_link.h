@@ -4,7 +4,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "client/cli_resp.h"
 
 struct addrinfo;
@@ -43,7 +42,7 @@ void client_link_init(struct client_link *link);
 void client_link_free(struct client_link *link);
 /* Starts connecting to the host, and returns false if that fails at once.  The DNS lookup may
  * block.  With port 0, `host` is the path of a Unix socket. */
-MUST_USE bool client_link_open(struct client_link *link, const char *host, uint16_t port);
+[[nodiscard]] bool client_link_open(struct client_link *link, const char *host, uint16_t port);
 enum client_link_state { CLIENT_LINK_UP, CLIENT_LINK_NOT_YET, CLIENT_LINK_FAILED };
 enum client_link_state client_link_connected(struct client_link *link);
 /* Returns the poll events to wait for while the link is connecting, which includes the TLS
@@ -51,7 +50,7 @@ enum client_link_state client_link_connected(struct client_link *link);
 short client_link_awaits(const struct client_link *link);
 /* Gives up the current address because of the errno `error`, and tries the host's next one.
  * Returns false if none is left. */
-MUST_USE bool client_link_try_next(struct client_link *link, int error);
+[[nodiscard]] bool client_link_try_next(struct client_link *link, int error);
 /* Returns true if the link is closed, or if the server has closed it while it was idle. */
 bool client_link_is_gone(struct client_link *link);
 void client_link_close(struct client_link *link);

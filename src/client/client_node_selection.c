@@ -3,6 +3,7 @@
  */
 #include "client/client_node_selection.h"
 
+#include "base/compiler.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/text.h"

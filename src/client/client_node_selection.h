@@ -8,7 +8,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "client/cli_resp.h"
 
 #include <stdint.h>
@@ -46,10 +45,10 @@ struct client_nodes {
 bool client_address_is_path(struct slice text);
 /* Parses one address, which is "host:port" or a path with %XX escapes, and returns false if it is
  * invalid.  `port` is a host's default port; 0 makes the port mandatory. */
-MUST_USE bool client_node_parse(struct slice text, uint16_t port, struct client_node *out);
+[[nodiscard]] bool client_node_parse(struct slice text, uint16_t port, struct client_node *out);
 /* Makes a node of the socket at a file name, which may be relative and has no escapes.  Returns
  * false if the name is empty or too long. */
-MUST_USE bool client_node_of_socket(struct slice file, struct client_node *out);
+[[nodiscard]] bool client_node_of_socket(struct slice file, struct client_node *out);
 /* Formats a node's address as client_node_parse reads it: "127.0.0.1:7001", "[::1]:7001" or
  * "/run/my%20db.sock". */
 void client_node_name(const char *host, uint16_t port, char *out, size_t size);
@@ -64,7 +63,7 @@ static inline struct slice client_host_bare(struct slice host)
 
 /* Adds the user's addresses ("host:port", "host", "[::1]:7001" or a path), separated by spaces or
  * commas.  Returns false if one is invalid or there are none. */
-MUST_USE bool client_nodes_give(struct client_nodes *nodes, struct slice text);
+[[nodiscard]] bool client_nodes_give(struct client_nodes *nodes, struct slice text);
 void client_nodes_copy(struct client_nodes *to, const struct client_nodes *from);
 void client_nodes_free(struct client_nodes *nodes);
 

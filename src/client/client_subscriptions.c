@@ -3,6 +3,7 @@
  */
 #include "client/client.h"
 
+#include "base/compiler.h"
 #include "base/mem.h"
 
 enum { PING_MS = 2000, RENEW_PAUSE_MS = 200 };

@@ -7,7 +7,6 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 #include "client/client_link.h"
 
 struct tls_context;
@@ -33,8 +32,8 @@ struct client_tls {
 
 /* Loads a client's TLS settings; `server_name` may be NULL.  On failure, returns NULL and appends a
  * one-line reason to `error`. */
-MUST_USE struct client_tls *client_tls_new(const struct tls_settings *settings,
-                                           const char *server_name, struct buffer *error);
+[[nodiscard]] struct client_tls *client_tls_new(const struct tls_settings *settings,
+                                                const char *server_name, struct buffer *error);
 
 /* Frees the TLS settings.  NULL is allowed. */
 static inline void client_tls_free(struct client_tls *tls)

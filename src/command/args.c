@@ -3,6 +3,8 @@
  */
 #include "command/args.h"
 
+#include <stdckdint.h>
+
 #include "base/arena.h"
 #include "base/assert.h"
 #include "base/text.h"
@@ -48,8 +50,7 @@ bool args_expiry(struct command_ctx *ctx, struct slice text, enum args_time_unit
     }
     int64_t factor = unit == ARGS_SECONDS ? 1000 : 1;
     int64_t base_ms = is_relative ? (int64_t)ctx->now_ms : 0;
-    if (time <= 0 || __builtin_mul_overflow(time, factor, &time) ||
-        __builtin_add_overflow(time, base_ms, &time)) {
+    if (time <= 0 || ckd_mul(&time, time, factor) || ckd_add(&time, time, base_ms)) {
         args_expiry_error(ctx);
         return false;
     }
@@ -90,6 +91,6 @@ struct slice *args_copy(struct command_ctx *ctx)
 
 struct slice args_number(struct command_ctx *ctx, uint64_t value)
 {
-    _Static_assert(sizeof(ctx->prepared.text) >= TEXT_I64_BYTES_MAX, "a number fits");
+    static_assert(sizeof(ctx->prepared.text) >= TEXT_I64_BYTES_MAX, "a number fits");
     return slice_make(ctx->prepared.text, text_from_u64(value, ctx->prepared.text));
 }

@@ -7,7 +7,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "command/command.h"
 
 #define SYNTAX_ERROR "ERR syntax error"
@@ -21,9 +20,9 @@ static inline bool args_refuse(struct command_ctx *ctx, const char *error)
 /* Writes SYNTAX_ERROR; returns 1, as a prepare function that has replied does. */
 int args_syntax_error(struct command_ctx *ctx);
 /* argv[at] as an integer; false when it is none and the error has been written. */
-MUST_USE bool args_i64(struct command_ctx *ctx, uint32_t at, int64_t *out);
+[[nodiscard]] bool args_i64(struct command_ctx *ctx, uint32_t at, int64_t *out);
 /* The same, and -value is one, too: counts whose sign says something else. */
-MUST_USE bool args_signed(struct command_ctx *ctx, uint32_t at, int64_t *out);
+[[nodiscard]] bool args_signed(struct command_ctx *ctx, uint32_t at, int64_t *out);
 static inline bool args_is(const struct command_ctx *ctx, uint32_t at, const char *word)
 {
     /* Most words are constants, and most options differ in size. */
@@ -36,8 +35,8 @@ enum args_time_unit { ARGS_SECONDS, ARGS_MILLISECONDS };
 /* A time to live or a point in time (is_relative: from now) as SET and GETEX take it: positive,
  * and without overflow.  False when the error has been written.  Times past EXPIRE_MS_MAX come out
  * as that. */
-MUST_USE bool args_expiry(struct command_ctx *ctx, struct slice text, enum args_time_unit unit,
-                          bool is_relative, uint64_t *out_ms);
+[[nodiscard]] bool args_expiry(struct command_ctx *ctx, struct slice text, enum args_time_unit unit,
+                               bool is_relative, uint64_t *out_ms);
 /* "ERR invalid expire time in 'set' command". */
 void args_expiry_error(struct command_ctx *ctx);
 

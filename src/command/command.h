@@ -127,12 +127,12 @@ void command_reply_fault(struct reply *reply, const struct command *command,
 /* After command_check.  Returns 1 when it has replied; else ctx->command, argc and argv are what is
  * to be run or logged (another command of the same spread, perhaps: SETEX -> SET).  They may lie in
  * *ctx, which must stay where it is, and in ctx->arena. */
-MUST_USE int command_prepare(struct command_ctx *ctx);
+[[nodiscard]] int command_prepare(struct command_ctx *ctx);
 void command_reply_unknown(struct reply *reply, const struct slice *argv, uint32_t argc);
 void command_reply_arity(struct reply *reply, const struct command *command);
 
 /* For `prepare`, of reads too.  True: the feature is not on, and the error was answered. */
-MUST_USE bool command_lacks(struct command_ctx *ctx, enum feature feature);
+[[nodiscard]] bool command_lacks(struct command_ctx *ctx, enum feature feature);
 
 /* A read that may stand in the log by itself (partition/logged_reads.h). */
 static inline bool command_is_plain_read(const struct command *command)

@@ -86,8 +86,8 @@ static inline uint64_t call_seed(uint64_t exec_seed, uint32_t number)
 
 /* Reads the call (one command of an EXEC) whose argument count is argv[*at], and advances *at past
  * it.  The first call is at 1.  Returns false if no call begins there. */
-MUST_USE bool calls_read(const struct command_table *table, uint32_t argc, const struct slice *argv,
-                         uint32_t *at, struct call *out);
+[[nodiscard]] bool calls_read(const struct command_table *table, uint32_t argc,
+                              const struct slice *argv, uint32_t *at, struct call *out);
 
 /* Returns true if a leader, or the code that applies the log, can run the call.  It must be a data
  * command with valid arguments, a WATCH condition or a precomputed reply. */

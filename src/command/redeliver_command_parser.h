@@ -8,8 +8,8 @@
 
 /* Reads the pop command that follows REDELIVER's own keys.  Returns false unless it pops from a
  * list, set or sorted set (COMMAND_TAKES) and has enough arguments. */
-MUST_USE bool wrapped_pop_read(const struct command *command, uint32_t argc,
-                               const struct slice *argv, struct call *out);
+[[nodiscard]] bool wrapped_pop_read(const struct command *command, uint32_t argc,
+                                    const struct slice *argv, struct call *out);
 /* Implements command_key_run for REDELIVER: yields its own keys, and then the keys of the pop that
  * it carries. */
 bool wrapped_key_run(const struct command *command, uint32_t argc, const struct slice *argv,

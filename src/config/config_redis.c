@@ -40,7 +40,7 @@ static const struct row rows[] = {
 #define REFUSED(name, harmless, text) { ROW_REFUSED, REASONS_COUNT, name, harmless, text },
 #include "config/config_redis.def"
 };
-_Static_assert(ARRAY_COUNT(rows) <= CONFIG_REDIS_ROWS_MAX, "there is a note for every row");
+static_assert(ARRAY_COUNT(rows) <= CONFIG_REDIS_ROWS_MAX, "there is a note for every row");
 
 /* Returns true if `value` is in the '|'-separated `list`, ignoring case. */
 static bool is_among(struct slice value, const char *list)

@@ -13,8 +13,6 @@
 #include "base/buffer.h"
 #include "base/slice.h"
 
-#include <stdbool.h>
-
 /* The capacity of config_redis_notes, which marks the Redis settings to be listed at startup as
  * having no effect. */
 enum { CONFIG_REDIS_ROWS_MAX = 256 };

@@ -23,8 +23,8 @@ bool config_demands_certificates(const struct config *config);
 
 /* Checks that the tls- options are consistent, without reading any file.  Returns false and appends
  * the conflict to `error` if not. */
-MUST_USE bool config_tls_ok(const struct config *config, struct buffer *error);
+[[nodiscard]] bool config_tls_ok(const struct config *config, struct buffer *error);
 /* Loads the certificates and keys into a TLS policy.  On failure, returns false and appends a line
  * to `error` that names the file and its problem. */
-MUST_USE bool config_tls_load(const struct config *config, struct io_tls_policy *out_policy,
-                              struct buffer *error);
+[[nodiscard]] bool config_tls_load(const struct config *config, struct io_tls_policy *out_policy,
+                                   struct buffer *error);

@@ -30,7 +30,7 @@ const char *config_unix_socket(const struct config *config, struct io_unix_optio
     if (digits[strspn(digits, "01234567")] != '\0' || mode > MODE_MAX) {
         return "unixsocketperm: must be an octal number up to 777";
     }
-    _Static_assert(UNIX_SOCKET_PATH_BYTES_MAX == 107, "the message names it");
+    static_assert(UNIX_SOCKET_PATH_BYTES_MAX == 107, "the message names it");
     return strlen(out->path) > UNIX_SOCKET_PATH_BYTES_MAX
                ? "unixsocket: the path must have at most 107 bytes"
                : NULL;

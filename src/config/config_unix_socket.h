@@ -15,9 +15,10 @@ bool config_needs_unix_socket(const struct config *config);
 bool config_has_tcp_clients(const struct config *config);
 /* Fills *out, which borrows from the config.  Returns why the options can make no socket, or
  * NULL. */
-MUST_USE const char *config_unix_socket(const struct config *config, struct io_unix_options *out);
+[[nodiscard]] const char *config_unix_socket(const struct config *config,
+                                             struct io_unix_options *out);
 /* Checks that a node which needs its socket can have one.  Otherwise appends why to `error`. */
-MUST_USE bool config_unix_socket_ok(const struct config *config, struct buffer *error);
+[[nodiscard]] bool config_unix_socket_ok(const struct config *config, struct buffer *error);
 /* Writes unixsocketperm without leading zeros, as Redis shows it.  Warns of wrong options for a
  * socket that the node can do without, and turns off those that need a port which it lacks. */
 void config_unix_socket_settle(struct config *config);

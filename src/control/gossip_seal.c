@@ -7,7 +7,7 @@
 #include "base/hmac.h"
 #include "base/mem.h"
 
-_Static_assert((int)MEMBERSHIP_TAG_BYTES <= (int)HMAC_BYTES, "a tag is the beginning of a code");
+static_assert((int)MEMBERSHIP_TAG_BYTES <= (int)HMAC_BYTES, "a tag is the beginning of a code");
 
 struct gossip_seal {
     struct hmac *hmac;

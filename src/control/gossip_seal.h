@@ -8,7 +8,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/limits.h"
 #include "base/slice.h"
 
@@ -24,5 +23,5 @@ void gossip_seal_free(struct gossip_seal *seal); /* NULL is allowed */
 void gossip_seal_make(struct gossip_seal *seal, struct slice packet,
                       char out[MEMBERSHIP_TAG_BYTES]);
 /* Cuts a tag off the end; false when it is not the right one. */
-MUST_USE bool gossip_seal_open(struct gossip_seal *seal, struct slice sealed,
-                               struct slice *out_packet);
+[[nodiscard]] bool gossip_seal_open(struct gossip_seal *seal, struct slice sealed,
+                                    struct slice *out_packet);

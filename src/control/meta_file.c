@@ -17,8 +17,8 @@ enum { RETRY_MS = 1000 };
 
 static const uint64_t STAMP_VOID = UINT64_MAX;
 
-_Static_assert((int)MEMBERS_BYTES_MAX <= (int)DATA_DIR_MEMBERS_BYTES_MAX,
-               "the meta file takes a full list");
+static_assert((int)MEMBERS_BYTES_MAX <= (int)DATA_DIR_MEMBERS_BYTES_MAX,
+              "the meta file takes a full list");
 
 /* ── the contents ────────────────────────────────────────────────────────────────────────────── */
 

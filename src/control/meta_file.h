@@ -12,9 +12,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
-
-#include <stdbool.h>
 #include <stdint.h>
 
 struct cluster;
@@ -50,7 +47,7 @@ void meta_file_start(struct cluster *cluster);
 /* Writes the meta file and blocks until it is on disk.  Only a node that is starting, is
  * standalone, or takes a new identity or cluster version should block like this.  Returns 0 or
  * -errno. */
-MUST_USE int meta_file_write(struct cluster *cluster);
+[[nodiscard]] int meta_file_write(struct cluster *cluster);
 /* Starts writing the meta file on a worker thread.  A failed write is retried until it succeeds. */
 void meta_file_write_soon(struct cluster *cluster);
 /* Returns true if the version of the meta file with this serial number is on disk, or if writing

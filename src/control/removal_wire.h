@@ -13,7 +13,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/slice.h"
 
 #include <stdint.h>
@@ -30,5 +29,5 @@ struct removal_gone {
 char *removal_ask_write(char *to, uint32_t group);
 char *removal_gone_write(char *to, const struct removal_gone *gone);
 /* Both move *left behind what they read.  False: nothing is left, or it is malformed. */
-MUST_USE bool removal_ask_read(struct slice *left, uint32_t *out_group);
-MUST_USE bool removal_gone_read(struct slice *left, struct removal_gone *out);
+[[nodiscard]] bool removal_ask_read(struct slice *left, uint32_t *out_group);
+[[nodiscard]] bool removal_gone_read(struct slice *left, struct removal_gone *out);

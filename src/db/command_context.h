@@ -11,7 +11,6 @@
 #include "network/protocol/reply.h"
 #include "storage/kv/keyspace.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct arena;

@@ -76,29 +76,30 @@ void db_clear_database(struct command_ctx *ctx, uint32_t database);
 
 /* Returns true if `entry` is NULL or has this type.  Otherwise it replies WRONGTYPE and returns
  * false. */
-MUST_USE bool db_has_type(struct command_ctx *ctx, const struct kv_entry *entry, enum kv_type type);
+[[nodiscard]] bool db_has_type(struct command_ctx *ctx, const struct kv_entry *entry,
+                               enum kv_type type);
 /* Returns true if the target key of a move is missing or has this type, or if the source key is
  * missing.  Otherwise an error has been replied.  Either key may be on another node
  * (overlay/remote_key_hooks.h). */
-MUST_USE bool db_may_move(struct command_ctx *ctx, struct slice from, struct slice to,
-                          enum kv_type type);
+[[nodiscard]] bool db_may_move(struct command_ctx *ctx, struct slice from, struct slice to,
+                               enum kv_type type);
 /* Gets the text of a string entry, or an empty text if `entry` is NULL.  Returns false after
  * replying WRONGTYPE. */
-MUST_USE bool db_text(struct command_ctx *ctx, const struct kv_entry *entry,
-                      struct kv_scratch *scratch, struct slice *out_text);
+[[nodiscard]] bool db_text(struct command_ctx *ctx, const struct kv_entry *entry,
+                           struct kv_scratch *scratch, struct slice *out_text);
 /* Gets a string's text as db_text does, but without verifying its checksum.  It is for commands
  * that need only the size, or check just the part they use (kv_entry_check_part). */
-MUST_USE bool db_text_unchecked(struct command_ctx *ctx, const struct kv_entry *entry,
-                                struct kv_scratch *scratch, struct slice *out_text);
+[[nodiscard]] bool db_text_unchecked(struct command_ctx *ctx, const struct kv_entry *entry,
+                                     struct kv_scratch *scratch, struct slice *out_text);
 /* Opens the key's collection for reading, or an empty one if the key is missing, and counts a hit
  * or miss.  Returns false after replying WRONGTYPE.  The collection is valid until any key
  * changes. */
-MUST_USE bool db_items(struct command_ctx *ctx, struct slice key, enum kv_type type,
-                       struct items *out_items);
+[[nodiscard]] bool db_items(struct command_ctx *ctx, struct slice key, enum kv_type type,
+                            struct items *out_items);
 /* Opens the key's collection for changing, or returns false after replying WRONGTYPE.  db_items_end
  * must follow, and only one collection may be open at a time. */
-MUST_USE bool db_items_edit(struct command_ctx *ctx, struct slice key, enum kv_type type,
-                            struct items *out_items);
+[[nodiscard]] bool db_items_edit(struct command_ctx *ctx, struct slice key, enum kv_type type,
+                                 struct items *out_items);
 /* Opens a new, empty collection, which replaces the key's current value when db_items_end is called
  * (SINTERSTORE, RESTORE). */
 void db_items_new(struct command_ctx *ctx, struct slice key, enum kv_type type,

@@ -55,7 +55,6 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 #include "base/prng.h"
 #include "storage/kv/keyspace.h"
 #include "storage/values/items.h"
@@ -274,7 +273,7 @@ void effects_swap_databases(struct effects *effects, uint32_t one, uint32_t othe
 /* ── the log ─────────────────────────────────────────────────────────────────────────────────── */
 
 /* Makes `parts`, one for each partition that changes.  False: see effects_refusal. */
-MUST_USE bool effects_finish(struct effects *effects);
+[[nodiscard]] bool effects_finish(struct effects *effects);
 
 /* One more effect at the end of a body. */
 void effect_append_put(struct buffer *body, struct slice key, struct slice value,

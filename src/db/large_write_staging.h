@@ -40,6 +40,7 @@ struct staged {
 
 /* Removes `count` hidden keys that hold encoded writes from the partition, and joins their values
  * in `out`.  Returns false, and counts a checksum failure, if one is missing or corrupt. */
-MUST_USE bool staged_take(struct kv *kv, struct slice first, uint32_t count, struct staged *out);
+[[nodiscard]] bool staged_take(struct kv *kv, struct slice first, uint32_t count,
+                               struct staged *out);
 void staged_drop(struct kv *kv, struct slice first, uint32_t count);
 void staged_free(struct staged *staged);

@@ -112,5 +112,5 @@ struct slice prepared_chunk(struct slice value);
 /* Applies a logged two-phase commit operation for effect.c, and puts the writes that a COMMIT
  * releases into `due`.  The operation has failed if this returns false, or if a checksum failure
  * was counted. */
-MUST_USE bool prepared_apply(struct kv *kv, struct slice id, struct slice value, uint64_t version,
-                             struct staged *due);
+[[nodiscard]] bool prepared_apply(struct kv *kv, struct slice id, struct slice value,
+                                  uint64_t version, struct staged *due);

@@ -95,7 +95,7 @@ bool emit_is_full(const struct emitter *emitter);
 void emit_word(struct emitter *emitter, struct slice word);
 /* Begins an argument of `size` bytes, which the caller then appends to `out`.  Returns false if the
  * argument does not fit. */
-MUST_USE bool emit_word_begin(struct emitter *emitter, uint64_t size);
+[[nodiscard]] bool emit_word_begin(struct emitter *emitter, uint64_t size);
 void emit_word_end(struct emitter *emitter);
 void emit_text(struct emitter *emitter, const char *word);
 void emit_number(struct emitter *emitter, int64_t number);

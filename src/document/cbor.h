@@ -7,7 +7,6 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 
 /* Converts one untrusted CBOR item to JSON text, which doc_parse still has to check, and appends it
  * to `out`.  Returns false if the input is not exactly one supported item, is nested too deeply, or
@@ -15,4 +14,5 @@
  *
  * Floats of a typed array (RFC 8746) get as many digits as their width needs (number.h).  With
  * is_0_5 they get the digits of a double, as in minidb 0.5. */
-MUST_USE bool doc_cbor_to_json(struct slice cbor, size_t size_max, bool is_0_5, struct buffer *out);
+[[nodiscard]] bool doc_cbor_to_json(struct slice cbor, size_t size_max, bool is_0_5,
+                                    struct buffer *out);

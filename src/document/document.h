@@ -143,10 +143,10 @@ uint32_t doc_length(struct doc *doc, const struct doc_value *value);
 struct slice doc_string(struct doc *doc, const struct doc_value *string, struct buffer *scratch);
 /* Looks up an object's member, and returns false if there is none.  `name` is a canonical string
  * with its quotes. */
-MUST_USE bool doc_member(struct doc *doc, const struct doc_value *object, struct slice name,
-                         struct doc_value *out);
-MUST_USE bool doc_element(struct doc *doc, const struct doc_value *array, uint32_t index,
-                          struct doc_value *out);
+[[nodiscard]] bool doc_member(struct doc *doc, const struct doc_value *object, struct slice name,
+                              struct doc_value *out);
+[[nodiscard]] bool doc_element(struct doc *doc, const struct doc_value *array, uint32_t index,
+                               struct doc_value *out);
 /* Returns true if two values are equal, ignoring the order of object members.  With is_strict, 1
  * differs from 1.0. */
 bool doc_equal(struct doc *doc, const struct doc_value *one, const struct doc_value *other,
@@ -169,7 +169,8 @@ struct doc_cursor {
 };
 
 struct doc_cursor doc_children(struct doc *doc, const struct doc_value *container, uint32_t from);
-MUST_USE bool doc_next(struct doc_cursor *cursor, struct doc_value *out);
+[[nodiscard]] bool doc_next(struct doc_cursor *cursor, struct doc_value *out);
 /* Returns the next child like doc_next, but may skip children that contain no member called `name`
  * at any depth. */
-MUST_USE bool doc_next_holding(struct doc_cursor *cursor, struct slice name, struct doc_value *out);
+[[nodiscard]] bool doc_next_holding(struct doc_cursor *cursor, struct slice name,
+                                    struct doc_value *out);

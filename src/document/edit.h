@@ -63,4 +63,4 @@ void doc_merge(struct doc_edits *edits, const struct doc_value *target, struct s
 
 /* Applies the collected edits, and may be called only once.  Returns false if the document has
  * failed.  It is then unchanged, unless it is corrupt. */
-MUST_USE bool doc_edits_apply(struct doc_edits *edits);
+[[nodiscard]] bool doc_edits_apply(struct doc_edits *edits);

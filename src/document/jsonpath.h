@@ -55,7 +55,7 @@ bool doc_path_is_legacy(struct slice text);
 bool doc_path_is_simple(struct slice text);
 /* Compiles an untrusted path, and returns false if it is invalid.  The caller must call
  * doc_path_free in either case. */
-MUST_USE bool doc_path_compile(struct slice text, struct doc_path *out);
+[[nodiscard]] bool doc_path_compile(struct slice text, struct doc_path *out);
 void doc_path_free(struct doc_path *path);
 
 /* A callback for each value that a path matches.  It returns false to stop the search. */
@@ -69,5 +69,5 @@ void doc_select(struct doc *doc, const struct doc_path *path, doc_match_fn *repo
 struct slice doc_path_last_name(const struct doc_path *path);
 /* Finds the value that the path matches without its last segment, and returns false if there is
  * none.  The path must be singular and not the root. */
-MUST_USE bool doc_select_parent(struct doc *doc, const struct doc_path *path,
-                                struct doc_value *out);
+[[nodiscard]] bool doc_select_parent(struct doc *doc, const struct doc_path *path,
+                                     struct doc_value *out);

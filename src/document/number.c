@@ -12,6 +12,7 @@
 
 #include <float.h>
 #include <math.h>
+#include <stdckdint.h>
 
 typedef unsigned __int128 wide;
 typedef __int128 signed_wide;
@@ -458,8 +459,8 @@ static double power(double base, double exponent)
 static bool power_overflows(signed_wide base, signed_wide exponent, signed_wide *out)
 {
     for (*out = 1; exponent > 0; exponent /= 2) {
-        if ((exponent % 2 == 1 && __builtin_mul_overflow(*out, base, out)) ||
-            (exponent > 1 && __builtin_mul_overflow(base, base, &base))) {
+        if ((exponent % 2 == 1 && ckd_mul(out, *out, base)) ||
+            (exponent > 1 && ckd_mul(&base, base, base))) {
             return true;
         }
     }
@@ -483,8 +484,8 @@ const char *doc_number_compute(enum doc_operation operation, struct slice left, 
     signed_wide b = 0;
     if (integer_of(left, &a) && integer_of(right, &b) && (operation != DOC_POWER || b >= 0)) {
         signed_wide result = 0;
-        bool overflows = operation == DOC_ADD        ? __builtin_add_overflow(a, b, &result)
-                         : operation == DOC_MULTIPLY ? __builtin_mul_overflow(a, b, &result)
+        bool overflows = operation == DOC_ADD        ? ckd_add(&result, a, b)
+                         : operation == DOC_MULTIPLY ? ckd_mul(&result, a, b)
                                                      : power_overflows(a, b, &result);
         out->size = (uint8_t)(result < 0 ? text_from_i64((int64_t)result, out->text)
                                          : text_from_u64((uint64_t)result, out->text));

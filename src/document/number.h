@@ -9,7 +9,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/slice.h"
 
 #include <stdint.h>
@@ -27,16 +26,16 @@ static inline struct slice doc_number_text(const struct doc_number *number)
 
 /* Parses a number from untrusted text, and advances *at past the number or to the invalid byte.
  * Returns NULL on success, or else an error message. */
-MUST_USE const char *doc_number_take(const char **at, const char *end, struct doc_number *out);
+[[nodiscard]] const char *doc_number_take(const char **at, const char *end, struct doc_number *out);
 /* Converts a double to canonical text.  Returns false if the value is infinite or NaN. */
-MUST_USE bool doc_number_of_double(double value, struct doc_number *out);
+[[nodiscard]] bool doc_number_of_double(double value, struct doc_number *out);
 
 /* The floating-point formats of Redis's typed JSON arrays. */
 enum doc_width { DOC_ANY_WIDTH, DOC_FP16, DOC_BF16, DOC_FP32, DOC_FP64 };
 /* Rounds `value` to the nearest float of the given width, and writes the shortest decimal that
  * rounds to that float.  As in Redis, a whole number in a 16-bit format keeps all its digits.
  * Returns false if the value is out of range. */
-MUST_USE bool doc_number_narrow(double value, enum doc_width width, struct doc_number *out);
+[[nodiscard]] bool doc_number_narrow(double value, enum doc_width width, struct doc_number *out);
 
 /* doc_is_integer and the functions below it take numbers in canonical text. */
 bool doc_is_integer(struct slice number);
@@ -51,5 +50,5 @@ enum doc_operation { DOC_ADD, DOC_MULTIPLY, DOC_POWER };
 /* Computes `left` plus, times or to the power of `right`.  Two integers give an integer, unless the
  * exponent is negative; all else gives a double.  Returns NULL on success, or else an error
  * message. */
-MUST_USE const char *doc_number_compute(enum doc_operation operation, struct slice left,
-                                        struct slice right, struct doc_number *out);
+[[nodiscard]] const char *doc_number_compute(enum doc_operation operation, struct slice left,
+                                             struct slice right, struct doc_number *out);

@@ -79,15 +79,15 @@ static inline size_t doc_fanout(void)
 struct doc_header doc_header_get(struct doc *doc);
 /* Reads the page or branch with the given id.  Returns false if the document has failed; a missing
  * id makes it fail. */
-MUST_USE bool doc_row_get(struct doc *doc, uint32_t id, struct doc_row *out);
+[[nodiscard]] bool doc_row_get(struct doc *doc, uint32_t id, struct doc_row *out);
 bool doc_row_exists(const struct doc *doc, uint32_t id);
 /* Reads a row that `branch` links to, and checks its parent and height.  Returns false if the
  * document has failed. */
-MUST_USE bool doc_row_below(struct doc *doc, const struct doc_row *branch, uint32_t id,
-                            struct doc_row *out);
+[[nodiscard]] bool doc_row_below(struct doc *doc, const struct doc_row *branch, uint32_t id,
+                                 struct doc_row *out);
 /* Finds the top branch of the page tree that holds `page`, which must not be the document's root
  * page.  Returns false if the document has failed. */
-MUST_USE bool doc_head_above(struct doc *doc, const struct doc_row *page, struct doc_row *out);
+[[nodiscard]] bool doc_head_above(struct doc *doc, const struct doc_row *page, struct doc_row *out);
 
 static inline bool doc_take_link(struct slice *links, struct doc_link *out)
 {
@@ -124,7 +124,8 @@ struct doc_span {
 };
 /* Finds the page that holds child number `index`, or the last page if the index is too large.
  * Returns false if the document has failed. */
-MUST_USE bool doc_page_at(struct doc *doc, uint32_t head, uint32_t index, struct doc_span *out);
+[[nodiscard]] bool doc_page_at(struct doc *doc, uint32_t head, uint32_t index,
+                               struct doc_span *out);
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 

@@ -26,9 +26,9 @@ struct doc_parsed {
 
 /* Parses JSON into canonical text, and returns false if it is invalid.  The caller must call
  * doc_parsed_free in either case.  `pace` may be NULL. */
-MUST_USE bool doc_parse(struct slice input, struct pace *pace, struct doc_parsed *out);
+[[nodiscard]] bool doc_parse(struct slice input, struct pace *pace, struct doc_parsed *out);
 /* Parses JSON like doc_parse, but rounds the elements of arrays that hold only numbers to floats of
  * the given width (doc_number_narrow). */
-MUST_USE bool doc_parse_narrow(struct slice input, enum doc_width width, struct pace *pace,
-                               struct doc_parsed *out);
+[[nodiscard]] bool doc_parse_narrow(struct slice input, enum doc_width width, struct pace *pace,
+                                    struct doc_parsed *out);
 void doc_parsed_free(struct doc_parsed *parsed);

@@ -37,5 +37,5 @@ static inline struct doc_printer doc_printer_of(struct doc *doc, struct slice te
 
 /* Stores the next chunk of text, which may be empty, in `out`.  Returns false if there are no more
  * chunks. */
-MUST_USE bool doc_printer_next(struct doc_printer *printer, struct slice *out);
+[[nodiscard]] bool doc_printer_next(struct doc_printer *printer, struct slice *out);
 void doc_printer_free(struct doc_printer *printer);

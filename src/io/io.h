@@ -15,10 +15,8 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/slice.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct io;
@@ -98,8 +96,8 @@ void io_wake(struct io *io);
 
 /* Listens on an IPv4 or IPv6 address, or on that of a name (for which the first call waits); port
  * 0: the kernel chooses.  *out_socket is written on success; events carry `owner`. */
-MUST_USE int io_listen(struct io *io, const char *host, uint16_t port, void *owner,
-                       struct io_socket **out_socket);
+[[nodiscard]] int io_listen(struct io *io, const char *host, uint16_t port, void *owner,
+                            struct io_socket **out_socket);
 struct io_unix_options {
     const char *path;
     /* The file gets the group with this name or number.  With "" it keeps the process's. */
@@ -110,12 +108,12 @@ struct io_unix_options {
 /* Listens on a Unix socket, whose file io_close removes.  It replaces a stale socket, but fails
  * with -EADDRINUSE if the socket answers, and with -ENOTSOCK if the file is of another kind.
  * -ESRCH means that there is no such group. */
-MUST_USE int io_listen_unix(struct io *io, const struct io_unix_options *options, void *owner,
-                            struct io_socket **out_socket);
+[[nodiscard]] int io_listen_unix(struct io *io, const struct io_unix_options *options, void *owner,
+                                 struct io_socket **out_socket);
 /* Begins to connect to an address or a name; IO_EVENT_CONNECT follows.  -EAGAIN: the name is being
  * looked up, try again in a moment; -ENXIO: nobody knows it. */
-MUST_USE int io_connect(struct io *io, const char *host, uint16_t port, void *owner,
-                        struct io_socket **out_socket);
+[[nodiscard]] int io_connect(struct io *io, const char *host, uint16_t port, void *owner,
+                             struct io_socket **out_socket);
 /* Sets the owner of an accepted socket and begins to receive from it.  Every accepted socket is
  * given an owner or closed before the next io_wait. */
 void io_socket_own(struct io *io, struct io_socket *socket, void *owner);
@@ -124,7 +122,7 @@ void io_recv_pause(struct io *io, struct io_socket *socket);
 void io_recv_resume(struct io *io, struct io_socket *socket);
 /* Sends what fits, in order; returns the bytes taken (0 when there is no room) or < 0.  After a
  * short send IO_EVENT_SEND_READY follows once.  The data is borrowed for the call only. */
-MUST_USE int64_t io_send(struct io *io, struct io_socket *socket, struct slice data);
+[[nodiscard]] int64_t io_send(struct io *io, struct io_socket *socket, struct slice data);
 /* True when the kernel has all that io_send took, so that closing loses none of it.  Else
  * IO_EVENT_SEND_READY follows once. */
 bool io_socket_is_drained(struct io *io, struct io_socket *socket);
@@ -185,12 +183,12 @@ struct io_security io_socket_security(struct io *io, struct io_socket *socket,
 
 /* A UDP socket on an address, or a name as with io_listen: sends, and receives until io_close.
  * Packets may be lost, repeated and reordered; each is whole. */
-MUST_USE int io_datagram_open(struct io *io, const char *host, uint16_t port, void *owner,
-                              struct io_socket **out_socket);
+[[nodiscard]] int io_datagram_open(struct io *io, const char *host, uint16_t port, void *owner,
+                                   struct io_socket **out_socket);
 /* Sends one packet to a numeric address: 0 when it is on its way, which promises nothing; < 0: it
  * is not, and will not be sent later.  The data is borrowed for the call only. */
-MUST_USE int io_datagram_send(struct io *io, struct io_socket *socket, const char *host,
-                              uint16_t port, struct slice data);
+[[nodiscard]] int io_datagram_send(struct io *io, struct io_socket *socket, const char *host,
+                                   uint16_t port, struct slice data);
 /* Writes "ip:port" of whoever sent the packet that the socket handed out last (NUL-terminated, cut
  * to size). */
 void io_datagram_from(struct io *io, struct io_socket *socket, char *out, size_t size);

@@ -5,8 +5,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
-
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/socket.h>
@@ -17,7 +15,7 @@ struct io_address {
 };
 
 /* "127.0.0.1", "::1" or "localhost".  -EINVAL when it is none of these. */
-MUST_USE int io_address_parse(const char *host, uint16_t port, struct io_address *out_address);
+[[nodiscard]] int io_address_parse(const char *host, uint16_t port, struct io_address *out_address);
 /* "127.0.0.1:7001", "[::1]:7001" or "/run/db.sock:0", NUL-terminated, cut to size. */
 void io_address_print(const struct io_address *address, char *out, size_t size);
 uint16_t io_address_port(const struct io_address *address);

@@ -85,7 +85,7 @@ struct io *io_find(struct io *io, const struct io_backend *backend);
 
 /* Gives up a connection, right before an io_wait.  False: not now, something of it is under way.
  * The socket stays, to be asked what it is, and to be closed before the one that it has become. */
-MUST_USE bool io_socket_detach(struct io *io, struct io_socket *socket, struct io_wire *out);
+[[nodiscard]] bool io_socket_detach(struct io *io, struct io_socket *socket, struct io_wire *out);
 /* Takes it over, whatever the result, and begins to receive. */
-MUST_USE int io_socket_attach(struct io *io, const struct io_wire *wire, void *owner,
-                              struct io_socket **out_socket);
+[[nodiscard]] int io_socket_attach(struct io *io, const struct io_wire *wire, void *owner,
+                                   struct io_socket **out_socket);

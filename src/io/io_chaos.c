@@ -25,7 +25,7 @@ struct late_bytes {
     struct late_bytes *next;
     uint64_t due_ns;
     size_t sent, size;
-    char data[];
+    char data[] COUNTED_BY(size);
 };
 
 /* The fault-injection state of a connection to or from another node. */
@@ -65,7 +65,7 @@ struct late_packet {
     char host[64];
     uint16_t port;
     size_t size;
-    char data[];
+    char data[] COUNTED_BY(size);
 };
 
 struct late_file {

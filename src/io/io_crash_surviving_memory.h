@@ -10,9 +10,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
-
-#include <stdbool.h>
 #include <stdint.h>
 
 struct io;
@@ -32,7 +29,7 @@ struct io_note {
 /* Opens the shared-memory note `name`, or creates it filled with zeros.  The name is a file name
  * that fits into IO_NOTE_NAME_BYTES.  Returns -errno if the machine has no safe place or no room
  * for it. */
-MUST_USE int io_note_open(struct io *io, const char *name, struct io_note **out_note);
+[[nodiscard]] int io_note_open(struct io *io, const char *name, struct io_note **out_note);
 /* Frees `note`.  The values stored in it stay in shared memory for the next process only if
  * `is_kept` is true. */
 void io_note_close(struct io *io, struct io_note *note, bool is_kept);

@@ -26,7 +26,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/slice.h"
 
 #include <stdint.h>
@@ -78,5 +77,5 @@ struct lin_report {
 };
 
 /* Checks a history that begins with the key missing. */
-MUST_USE enum lin_verdict lin_check(const struct lin_op *ops, size_t count,
-                                    struct lin_report *out_report);
+[[nodiscard]] enum lin_verdict lin_check(const struct lin_op *ops, size_t count,
+                                         struct lin_report *out_report);

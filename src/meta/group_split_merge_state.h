@@ -21,10 +21,8 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 #include "base/slice.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* How the partitions are divided into Raft groups.  All zero means one group for each partition, as
@@ -73,9 +71,9 @@ void layout_write(const struct layout *layout, char to[LAYOUT_BYTES]);
 void layout_attempt_write(const struct layout_attempt *attempt, char to[LAYOUT_ATTEMPT_BYTES]);
 
 /* Decodes a layout from untrusted bytes.  Returns false if no node would have written them. */
-MUST_USE bool layout_read(const char from[LAYOUT_BYTES], struct layout *out);
-MUST_USE bool layout_attempt_read(const char from[LAYOUT_ATTEMPT_BYTES],
-                                  struct layout_attempt *out);
+[[nodiscard]] bool layout_read(const char from[LAYOUT_BYTES], struct layout *out);
+[[nodiscard]] bool layout_attempt_read(const char from[LAYOUT_ATTEMPT_BYTES],
+                                       struct layout_attempt *out);
 
 /* An entry of the meta group's log that begins, commits or aborts an attempt to split or merge the
  * Raft groups. */
@@ -90,7 +88,7 @@ struct layout_step {
 enum { LAYOUT_STEP_BYTES = 1 + LAYOUT_ATTEMPT_BYTES + 8 };
 
 void layout_step_write(const struct layout_step *step, char to[LAYOUT_STEP_BYTES]);
-MUST_USE bool layout_step_read(struct slice bytes, struct layout_step *out);
+[[nodiscard]] bool layout_step_read(struct slice bytes, struct layout_step *out);
 
 /* Applies the logged begin, commit or abort of a split or merge of groups, ignoring a stale one.
  * Returns true if the division into groups, `layout`, has changed. */

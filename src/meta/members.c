@@ -71,12 +71,12 @@ enum {
                              ASSIGNMENT_HEADER_BYTES + PARTITIONS_MAX * RAFT_VOTERS_MAX,
 };
 
-_Static_assert(MEMBERS_HEADER_BYTES + RAFT_CONFIG_BYTES_MAX + 1 + MEMBERS_MAX * MEMBER_BYTES_MAX +
-                       MEMBERS_TAIL_BYTES_MAX <=
-                   MEMBERS_BYTES_MAX,
-               "a full list keeps its bound");
-_Static_assert(MEMBERS_MAX == UINT8_MAX + 1, "a byte is a place, and every place a byte");
-_Static_assert(RING_WEIGHT_MAX <= UINT8_MAX, "a weight fits");
+static_assert(MEMBERS_HEADER_BYTES + RAFT_CONFIG_BYTES_MAX + 1 + MEMBERS_MAX * MEMBER_BYTES_MAX +
+                      MEMBERS_TAIL_BYTES_MAX <=
+                  MEMBERS_BYTES_MAX,
+              "a full list keeps its bound");
+static_assert(MEMBERS_MAX == UINT8_MAX + 1, "a byte is a place, and every place a byte");
+static_assert(RING_WEIGHT_MAX <= UINT8_MAX, "a weight fits");
 
 /* Fixed for ever: every node of a cluster must compute the same numbers. */
 static const uint64_t NUMBER_SEED = UINT64_C(0x6d656d6265727331);
@@ -465,7 +465,7 @@ static void member_update(struct members *members, const struct member *member)
     }
     struct member *known = &members->items[at];
     if (member_is_elsewhere(known, member)) {
-        uint8_t state = known->state;
+        enum member_state state = known->state;
         *known = *member;
         known->state = state;
         members->epoch++;

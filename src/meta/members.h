@@ -25,7 +25,6 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 #include "base/slice.h"
 #include "cluster/raft/quorum.h"
 #include "meta/group_split_merge_state.h"
@@ -34,7 +33,6 @@
 #include "sharding/group_id_encoding.h"
 #include "sharding/placement.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {
@@ -44,7 +42,7 @@ enum {
     MEMBERS_BYTES_MAX = 100 << 10, /* of the whole list, encoded */
 };
 
-enum member_state {
+enum member_state : uint8_t {
     MEMBER_ACTIVE = 1,
     MEMBER_DRAINING, /* what it leads and holds moves away */
     MEMBER_LEFT,     /* it holds nothing any more, and stops */
@@ -65,7 +63,7 @@ struct member {
     uint16_t cluster_port;
     uint16_t port, slot_port; /* as clients are told; 0: none */
     uint8_t weight;           /* 1..RING_WEIGHT_MAX: how much it takes, beside others */
-    uint8_t state;            /* enum member_state */
+    enum member_state state;
 };
 
 /* A data directory that belongs to no member any more. */
@@ -142,8 +140,8 @@ enum member_change {
 void members_change_encode(enum member_change change, const struct member *member,
                            struct buffer *out);
 /* Untrusted bytes; false when they are no change. */
-MUST_USE bool members_change_decode(struct slice body, enum member_change *out_change,
-                                    struct member *out_member);
+[[nodiscard]] bool members_change_decode(struct slice body, enum member_change *out_change,
+                                         struct member *out_member);
 /* The same of MEMBER_ADD, from cluster version 0.3 on: it goes beyond MEMBERS_MESH_MAX. */
 void members_add_encode(const struct member *member, uint32_t partitions, struct buffer *out);
 /* The body of a META entry that changes settings: one or more, together. */
@@ -169,11 +167,11 @@ uint32_t members_groups_wanted(const struct members *members, uint32_t partition
 
 /* Applies one; false when malformed (fatal).  A change that makes no sense any more (a node id that
  * is taken by another incarnation, a full list, a state it cannot come to) changes nothing. */
-MUST_USE bool members_apply(struct members *members, struct slice body, uint64_t index,
-                            uint64_t term);
+[[nodiscard]] bool members_apply(struct members *members, struct slice body, uint64_t index,
+                                 uint64_t term);
 /* The whole state, for the meta file and for a joining node; canonical. */
 void members_encode(const struct members *members, struct buffer *out);
-MUST_USE bool members_decode(struct members *members, struct slice bytes);
+[[nodiscard]] bool members_decode(struct members *members, struct slice bytes);
 
 /* The configuration a group should have: with fewer than three ACTIVE members its one voter stays
  * (the founder, or `current`'s voter, or who is ACTIVE) and the others learn; with three and more

@@ -42,7 +42,7 @@ struct roster_fact {
 /* Since when a member has been what it is, as this leader has seen it. */
 struct roster_sight {
     uint64_t number;
-    uint8_t state; /* enum member_state */
+    enum member_state state;
     bool is_alive, is_dead;
     uint64_t since_ms;
 };
@@ -72,6 +72,6 @@ void roster_look(struct roster *roster, const struct members *members,
                  const struct roster_fact *facts, uint64_t term, uint64_t now_ms);
 /* After roster_look with the same list and facts.  own_factor: this node's option.  False: nothing
  * is to be done. */
-MUST_USE bool roster_next(const struct roster *roster, const struct members *members,
-                          const struct roster_fact *facts, uint32_t own_factor, uint64_t now_ms,
-                          struct roster_change *out_change);
+[[nodiscard]] bool roster_next(const struct roster *roster, const struct members *members,
+                               const struct roster_fact *facts, uint32_t own_factor,
+                               uint64_t now_ms, struct roster_change *out_change);

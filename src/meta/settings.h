@@ -8,11 +8,9 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/limits.h"
 #include "base/slice.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum setting {
@@ -54,7 +52,7 @@ void settings_default(struct settings *settings);
 /* As CONFIG SET CLUSTER and CONFIG GET CLUSTER name it. */
 const char *setting_name(enum setting setting);
 /* By name, any case; false: there is none. */
-MUST_USE bool setting_find(struct slice name, enum setting *out_setting);
+[[nodiscard]] bool setting_find(struct slice name, enum setting *out_setting);
 /* GROUPS_AUTO, GROUPS_FEW or GROUPS_ON_DEMAND. */
 bool setting_groups_are_automatic(uint64_t value);
 /* The value that a cluster of this version stores when it is asked for these groups. */
@@ -62,6 +60,6 @@ uint64_t setting_groups_to_store(uint64_t asked, uint8_t cluster_version);
 bool setting_takes(enum setting setting, uint64_t value);
 void setting_range(enum setting setting, uint64_t *out_least, uint64_t *out_most);
 /* False: the text is too long, or has a zero byte. */
-MUST_USE bool setting_text_from(struct slice patterns, struct text_setting *out);
+[[nodiscard]] bool setting_text_from(struct slice patterns, struct text_setting *out);
 /* False when a value could never have been set. */
 bool settings_are_sane(const struct settings *settings);

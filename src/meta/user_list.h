@@ -30,14 +30,14 @@ uint32_t user_list_revision(struct slice text);
 uint64_t user_list_digest(struct slice text);
 /* Applies a META log entry that changes either the users or the list of members.  Returns false if
  * the entry is invalid, as members_apply does. */
-MUST_USE bool meta_apply(struct members *members, struct buffer *users, struct slice body,
-                         uint64_t index, uint64_t term);
+[[nodiscard]] bool meta_apply(struct members *members, struct buffer *users, struct slice body,
+                              uint64_t index, uint64_t term);
 
 void meta_state_encode(const struct members *members, struct slice users, struct buffer *out);
 /* Decodes the members and users from untrusted bytes, into which `*out_users` then points.  Returns
  * false if the bytes are malformed. */
-MUST_USE bool meta_state_decode(struct slice bytes, struct members *out_members,
-                                struct slice *out_users);
+[[nodiscard]] bool meta_state_decode(struct slice bytes, struct members *out_members,
+                                     struct slice *out_users);
 
 static inline void user_list_replace(struct buffer *users, struct slice text)
 {

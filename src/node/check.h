@@ -7,10 +7,7 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 #include "io/io.h"
-
-#include <stdbool.h>
 
 enum check_status {
     CHECK_CLEAN = 0,   /* a torn tail, which a crash leaves, is clean */
@@ -20,4 +17,5 @@ enum check_status {
 
 /* Appends the report to `out`: text, or one JSON object.  `records`: every record of the log, too.
  * Returns an enum check_status: the program's exit status. */
-MUST_USE int check_run(struct io *io, const char *dir, bool records, bool json, struct buffer *out);
+[[nodiscard]] int check_run(struct io *io, const char *dir, bool records, bool json,
+                            struct buffer *out);

@@ -37,8 +37,8 @@ struct file_job {
 /* Returns the job if `work` has finished; the caller then calls file_job_end.  Otherwise returns
  * NULL, and the caller must call again.  If no job is running, `work` starts on copies of `config`
  * and `text`.  A node that does not serve yet does the work at once. */
-MUST_USE struct file_job *file_job_await(struct node *node, file_job_fn *work,
-                                         const struct config *config, struct slice text);
+[[nodiscard]] struct file_job *file_job_await(struct node *node, file_job_fn *work,
+                                              const struct config *config, struct slice text);
 /* Frees the job's result, and appends its error message to `error`, which may be NULL.  Returns 0
  * if the work succeeded, and otherwise -EIO. */
 int file_job_end(struct file_job *job, struct buffer *error);

@@ -31,10 +31,10 @@
 
 #include <errno.h>
 
-_Static_assert((int)DEBUG_COMMAND_NO == HOST_DEBUG_NO &&
-                   (int)DEBUG_COMMAND_LOCAL == HOST_DEBUG_LOCAL &&
-                   (int)DEBUG_COMMAND_YES == HOST_DEBUG_YES,
-               "the option's values are the host's");
+static_assert((int)DEBUG_COMMAND_NO == HOST_DEBUG_NO &&
+                  (int)DEBUG_COMMAND_LOCAL == HOST_DEBUG_LOCAL &&
+                  (int)DEBUG_COMMAND_YES == HOST_DEBUG_YES,
+              "the option's values are the host's");
 
 static struct node *node_of(struct host *host)
 {

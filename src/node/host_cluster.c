@@ -344,7 +344,7 @@ static void facts_of_gossip(const struct cluster *cluster, struct host_facts *ou
 
 void host_cluster_facts(const struct node *node, enum facts_wanted wanted, struct host_facts *out)
 {
-    _Static_assert(sizeof(out->not_ready_reason) == READINESS_REASON_BYTES, "a reason fits");
+    static_assert(sizeof(out->not_ready_reason) == READINESS_REASON_BYTES, "a reason fits");
     bool wants_groups = (wanted & FACTS_GROUPS) != 0;
     out->is_ready = wants_groups && readiness_check(&node->cluster, out->not_ready_reason);
     out->groups = node->cluster.consensus->count - 1;

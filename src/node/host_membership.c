@@ -34,7 +34,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-_Static_assert((int)HOST_MOVERS_MAX >= (int)RAFT_PEERS_MAX, "all who go or come are shown");
+static_assert((int)HOST_MOVERS_MAX >= (int)RAFT_PEERS_MAX, "all who go or come are shown");
 
 static const char two_left[] =
     "ERR with two nodes left, one of them alone would acknowledge writes: add a node first";

@@ -23,7 +23,7 @@ static void latest_write(struct reply *reply, const struct vitals_node *node, ui
     static const char *const names[] = {
         "requests", "errors", "clients", "memory", "median", "p99"
     };
-    _Static_assert(ARRAY_COUNT(names) == VITAL_PART_P99, "each has a name");
+    static_assert(ARRAY_COUNT(names) == VITAL_PART_P99, "each has a name");
     reply_map(reply, 1 + VITALS);
     reply_field_integer(reply, "age_ms", now_ms - node->heard_ms);
     for (uint32_t i = 0; i < VITALS; i++) {

@@ -25,8 +25,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 struct node;
 struct recovery_options;
 

@@ -122,12 +122,12 @@ struct node {
 
 /* Opens the data directory, listens, and begins to load (node_loading.h) or to join.  < 0: `error`
  * says why not in one line. */
-MUST_USE int node_start(struct node *node, struct config *config, struct io *io, struct log *log,
-                        char *error, size_t error_size);
+[[nodiscard]] int node_start(struct node *node, struct config *config, struct io *io,
+                             struct log *log, char *error, size_t error_size);
 /* One iteration; sleeps at its end when there is nothing to do.  1: goes on.  0: a clean stop is
  * complete. < 0: the process must end: the disk failed (the log says what), or `error` says why it
  * cannot begin to serve. */
-MUST_USE int node_run_once(struct node *node);
+[[nodiscard]] int node_run_once(struct node *node);
 /* Begins a clean stop (graceful_stop.h). */
 void node_stop(struct node *node);
 /* Frees everything; after a clean stop marks the data directory clean. */
@@ -158,15 +158,15 @@ void node_tell_keyspace(const struct config *config, struct keyspace *keyspace);
 /* node_start.c: the start in parts, for node_loading.c.  What a recovery is to do: */
 struct recovery_options node_recovery_options(struct node *node);
 /* A log that is kept nowhere. */
-MUST_USE int node_open_memory(struct node *node);
-MUST_USE int node_listen(struct node *node, char *error, size_t error_size);
+[[nodiscard]] int node_open_memory(struct node *node);
+[[nodiscard]] int node_listen(struct node *node, char *error, size_t error_size);
 /* What clients' requests go through; of a member again when it is one. */
 void node_open_pipeline(struct node *node);
 /* Goes on when the data is there, or could not be loaded (status < 0); takes the logs along. */
-MUST_USE int node_loaded(struct node *node, int status, struct recovery_result *result, char *error,
-                         size_t error_size);
+[[nodiscard]] int node_loaded(struct node *node, int status, struct recovery_result *result,
+                              char *error, size_t error_size);
 /* A newcomer is welcome: it takes over the cluster's identity and serves.  < 0: it cannot. */
-MUST_USE int node_joined(struct node *node, const struct join_welcome *welcome);
+[[nodiscard]] int node_joined(struct node *node, const struct join_welcome *welcome);
 /* node_start.c: it takes requests from now on. */
 void node_say_ready(struct node *node);
 /* host.c: fills in node->host. */
@@ -183,17 +183,17 @@ void host_scripts_follow(struct node *node);
 
 /* host_acl_user_storage.c.  Reads the users of the options; then, with the data directory, looks at
  * those that count.  < 0: the node must not start, and `error` says why. */
-MUST_USE int node_users_read(struct node *node, char *error, size_t error_size);
-MUST_USE int node_users_check(struct node *node, char *error, size_t error_size);
+[[nodiscard]] int node_users_read(struct node *node, char *error, size_t error_size);
+[[nodiscard]] int node_users_check(struct node *node, char *error, size_t error_size);
 /* With these options and users no stranger gets in; else `error` says where. */
-MUST_USE bool node_is_guarded(const struct node *node, const struct config *config,
-                              const struct acl_users *users, struct buffer *error);
-MUST_USE bool node_users_are_readable(const struct config *config, struct buffer *error);
+[[nodiscard]] bool node_is_guarded(const struct node *node, const struct config *config,
+                                   const struct acl_users *users, struct buffer *error);
+[[nodiscard]] bool node_users_are_readable(const struct config *config, struct buffer *error);
 
 /* These follow and check the `rename-command` lines (node_command_names.c).  On failure `error`
  * says which are wrong. */
-MUST_USE int node_command_names_read(struct node *node, char *error, size_t error_size);
-MUST_USE bool node_command_names_are_valid(const struct config *config, struct buffer *error);
+[[nodiscard]] int node_command_names_read(struct node *node, char *error, size_t error_size);
+[[nodiscard]] bool node_command_names_are_valid(const struct config *config, struct buffer *error);
 struct name_translator node_name_translator(const struct node *node);
 void host_users_init(struct node *node);
 /* Takes on the cluster's users, if they have changed. */

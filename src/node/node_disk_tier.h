@@ -7,7 +7,6 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 
 struct budget;
 struct config;
@@ -27,8 +26,8 @@ bool node_tier_step(struct node *node);
 
 /* Checks whether CONFIG SET may switch `max-data` on or off as in `config`.  Returns false, with
  * the reason in `error`, if not. */
-MUST_USE bool node_tier_allows(const struct node *node, const struct config *config,
-                               struct buffer *error);
+[[nodiscard]] bool node_tier_allows(const struct node *node, const struct config *config,
+                                    struct buffer *error);
 /* Updates the node's limits after `max-data` or `maxmemory` has changed. */
 void node_tier_follow(struct node *node);
 

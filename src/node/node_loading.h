@@ -17,9 +17,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
-
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -31,10 +28,10 @@ struct loading;
 
 /* Listens for clients, and starts loading the data on another thread.  On failure returns a
  * negative value, with the reason in `error`. */
-MUST_USE int node_load_begin(struct node *node, char *error, size_t error_size);
+[[nodiscard]] int node_load_begin(struct node *node, char *error, size_t error_size);
 /* Runs one turn of the event loop while node->loading is set, and starts serving once the data is
  * loaded.  On failure returns a negative value, with the reason in node->error. */
-MUST_USE int node_load_run_once(struct node *node);
+[[nodiscard]] int node_load_run_once(struct node *node);
 
 struct load_progress {
     uint64_t done_bytes, total_bytes;

@@ -37,6 +37,6 @@ void node_tls_step(struct node *node);
 void node_tls_tick(struct node *node, uint64_t now_ns);
 /* Sets options as config_set does.  If a tls- option is among them, it also reloads the
  * certificates, and may return HOST_AWAITS_FILES. */
-MUST_USE int node_tls_config_set(struct node *node, const struct slice *pairs, uint32_t count,
-                                 struct config_changes *out_changes, struct buffer *error);
+[[nodiscard]] int node_tls_config_set(struct node *node, const struct slice *pairs, uint32_t count,
+                                      struct config_changes *out_changes, struct buffer *error);
 void node_tls_facts(const struct node *node, struct host_facts *out);

@@ -6,12 +6,10 @@
  */
 #pragma once
 
-#include "base/compiler.h"
-
 #include <stddef.h>
 
 struct node;
 
-MUST_USE int node_unix_socket_listen(struct node *node, char *error, size_t error_size);
+[[nodiscard]] int node_unix_socket_listen(struct node *node, char *error, size_t error_size);
 /* Tries the socket of a newcomer, which should not become a member if it cannot serve. */
-MUST_USE int node_unix_socket_probe(struct node *node, char *error, size_t error_size);
+[[nodiscard]] int node_unix_socket_probe(struct node *node, char *error, size_t error_size);

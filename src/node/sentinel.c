@@ -25,7 +25,7 @@ static struct sentinel_address address_of(const struct node *node, const struct 
     if ((as_replica || has_one) && more.replica != 0) {
         address.ports[0] = address.ports[1] = more.replica;
     }
-    _Static_assert(sizeof(address.host) == sizeof(member->host), "a host fits");
+    static_assert(sizeof(address.host) == sizeof(member->host), "a host fits");
     memcpy(address.host, member_client_host(member), sizeof(address.host));
     return address;
 }

@@ -9,7 +9,6 @@
 
 #include "base/limits.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct node;

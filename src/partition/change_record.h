@@ -15,6 +15,7 @@
  */
 #pragma once
 
+#include "base/compiler.h"
 #include "base/database_set.h"
 #include "db/prepared_transactions.h"
 

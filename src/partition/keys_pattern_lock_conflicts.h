@@ -9,7 +9,6 @@
 
 #include "base/slice.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct patterns {

@@ -36,5 +36,5 @@ bool noop_write_holds(struct shard *shard, const struct replica *replica,
                       const struct noop_write *write);
 /* Answers the client of a write for which noop_write_holds has returned true.  Returns false,
  * without answering, if corrupt memory was found. */
-MUST_USE bool noop_write_answer(struct shard *shard, const struct noop_write *write,
-                                const struct asker *client);
+[[nodiscard]] bool noop_write_answer(struct shard *shard, const struct noop_write *write,
+                                     const struct asker *client);

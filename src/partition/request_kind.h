@@ -17,8 +17,6 @@
 
 #include "base/compiler.h"
 
-#include <stdbool.h>
-
 /* The kind of a request.  The functions below rely on the order of the values, which are never
  * stored in a log or sent in a frame. */
 enum request_kind {

@@ -162,8 +162,8 @@ void catalog_peers_keep_lease(struct catalog_peers *peers);
 /* Looks up a script or function in this node's replica of partition 0, which stores them, if that
  * has their latest revision, and otherwise in the node's script cache.  Returns false if it is not
  * found. */
-MUST_USE bool catalog_peers_find(struct catalog_peers *peers, enum catalog_kind kind,
-                                 struct slice name, struct catalog_function *out);
+[[nodiscard]] bool catalog_peers_find(struct catalog_peers *peers, enum catalog_kind kind,
+                                      struct slice name, struct catalog_function *out);
 
 /* Returns true if the body of an EVAL compiles, so that the script may be stored. */
 bool catalog_peers_may_keep(struct catalog_peers *peers, struct slice body);

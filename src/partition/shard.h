@@ -267,7 +267,7 @@ void shard_apply_durable(struct shard *shard);
 /* Member: applies what has been committed and answers; runs reads that waited. */
 void shard_apply_committed(struct shard *shard);
 /* Applies one entry at recovery, with nobody to answer; false when its body is malformed. */
-MUST_USE bool shard_apply_recovered(struct shard *shard, const struct entry *entry);
+[[nodiscard]] bool shard_apply_recovered(struct shard *shard, const struct entry *entry);
 /* Fetches the memory that applying these entries, as they stand in the log, is going to need; at
  * most PIPELINE_BATCH.  Only a hint: they need not be sound. */
 void shard_fetch_recovered(const struct shard *shard, const struct slice *entries, uint32_t count);

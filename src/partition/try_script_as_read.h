@@ -31,8 +31,8 @@ bool script_trial_is_due(struct shard *shard, const struct replica *replica,
                          const struct call *call);
 /* Attempts the script read-only on this node's replica, and answers the client.  Returns false,
  * without answering, if the attempt failed and the call has to go to the leader. */
-MUST_USE bool script_trial_answer(struct shard *shard, const struct replica *replica,
-                                  const struct noop_write *script, const struct asker *client);
+[[nodiscard]] bool script_trial_answer(struct shard *shard, const struct replica *replica,
+                                       const struct noop_write *script, const struct asker *client);
 
 /* Records that a read-only attempt has waited in vain, so that the script's next calls go straight
  * to the leader. */

@@ -394,8 +394,8 @@ bool relay_send_to(struct push_router *router, uint64_t id, const struct event *
 bool relay_feeds(struct relay *relay, const struct replica *replica, struct relay_node *node);
 /* Handles any item from the node's incoming stream, except an acknowledgement (RELAY_SYNCED).
  * Returns false if the item is malformed. */
-MUST_USE bool relay_receive(struct relay *relay, struct relay_node *node,
-                            const struct relay_item *item);
+[[nodiscard]] bool relay_receive(struct relay *relay, struct relay_node *node,
+                                 const struct relay_item *item);
 /* Processes the held-back items of all nodes, as far as the commits that they wait for have been
  * delivered. */
 void relay_release(struct relay *relay);

@@ -27,7 +27,7 @@ enum {
     SETTLE_MS = 50,
     NS_PER_MS = 1000000,
 };
-_Static_assert(HEARD_MS + LEASE_MS < RELAY_LINKS_MS, "the lease ends before a node is given up");
+static_assert(HEARD_MS + LEASE_MS < RELAY_LINKS_MS, "the lease ends before a node is given up");
 
 static bool hears_half(const struct relay *relay)
 {

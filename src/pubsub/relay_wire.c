@@ -3,6 +3,7 @@
  */
 #include "pubsub/relay_wire.h"
 
+#include "base/compiler.h"
 #include "base/endian.h"
 #include "base/varint.h"
 

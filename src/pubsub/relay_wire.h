@@ -12,7 +12,6 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 #include "base/limits.h"
 
 struct kv_block;
@@ -99,4 +98,4 @@ size_t relay_item_head(struct slice stream, struct relay_item *out);
 
 enum relay_read { RELAY_READ_ITEM, RELAY_READ_MORE, RELAY_READ_MALFORMED };
 /* Parses the first item of untrusted input into `out`, and advances `stream` past it. */
-MUST_USE enum relay_read relay_item_next(struct slice *stream, struct relay_item *out);
+[[nodiscard]] enum relay_read relay_item_next(struct slice *stream, struct relay_item *out);

@@ -64,7 +64,8 @@ struct rdb_converter {
 
 /* Converts the next chunk of RDB data, and appends the result to `out`.  Returns false if the bytes
  * are not valid RDB data as our command READOUT returns it. */
-MUST_USE bool rdb_convert(struct rdb_converter *converter, struct slice piece, struct buffer *out);
+[[nodiscard]] bool rdb_convert(struct rdb_converter *converter, struct slice piece,
+                               struct buffer *out);
 bool rdb_converter_is_between_records(const struct rdb_converter *converter);
 /* Frees the converter's memory and returns it to its initial state, keeping the dialect. */
 void rdb_converter_reset(struct rdb_converter *converter);

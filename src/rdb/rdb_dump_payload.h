@@ -12,7 +12,6 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 #include "rdb/rdb_value.h"
 
 /* The RDB version that our payloads carry, which is that of the first servers with DUMP and
@@ -29,15 +28,15 @@ void rdb_payload_footer(struct buffer *out, uint64_t crc);
 void rdb_payload_end(struct buffer *out, size_t start);
 /* Returns true if the payload's checksum is correct.  This does not make the payload trustworthy,
  * since anyone can compute a checksum. */
-MUST_USE bool rdb_payload_is_whole(struct slice payload);
+[[nodiscard]] bool rdb_payload_is_whole(struct slice payload);
 /* Returns true if the payload holds a hash that is encoded with a template (rdb_hash_template.h).
  * A payload of any size may be passed. */
 bool rdb_payload_has_template(struct slice payload);
 /* Converts a DUMP payload with a hash in Redis 8.10's template encoding (shared field names) into
  * that of a plain hash, and appends it to `out`.  The checksum must have been verified.  At most
  * `bytes` are unpacked. */
-MUST_USE enum rdb_result rdb_payload_expand(struct slice payload, uint64_t bytes,
-                                            struct buffer *out);
+[[nodiscard]] enum rdb_result rdb_payload_expand(struct slice payload, uint64_t bytes,
+                                                 struct buffer *out);
 /* Returns the value's bytes without the version and checksum.  The payload must have passed
  * rdb_payload_is_whole. */
 struct slice rdb_payload_value(struct slice payload);

@@ -86,7 +86,7 @@ enum rdb_file_result { RDB_FILE_RECORD, RDB_FILE_END, RDB_FILE_DAMAGED };
 bool rdb_file_has_magic(struct slice bytes);
 /* Starts reading an RDB file.  Returns false, with the reason in file->wrong, if the bytes are not
  * a readable RDB file. */
-MUST_USE bool rdb_file_begin(struct rdb_file *file, struct slice bytes);
+[[nodiscard]] bool rdb_file_begin(struct rdb_file *file, struct slice bytes);
 void rdb_file_free(struct rdb_file *file);
 /* Reads the next key into `out`.  RDB_FILE_DAMAGED means that the record at rdb_file_offset is
  * corrupt or truncated. */
@@ -94,7 +94,7 @@ enum rdb_file_result rdb_file_next(struct rdb_file *file, struct rdb_record *out
 uint64_t rdb_file_offset(const struct rdb_file *file);
 /* Returns true if the file's checksum is correct or omitted.  Call this after rdb_file_next has
  * returned RDB_FILE_END. */
-MUST_USE bool rdb_file_is_whole(const struct rdb_file *file);
+[[nodiscard]] bool rdb_file_is_whole(const struct rdb_file *file);
 /* Returns the bytes after the checksum, which in an append-only file are commands.  Call this after
  * RDB_FILE_END. */
 struct slice rdb_file_trailing_bytes(const struct rdb_file *file);

@@ -36,11 +36,11 @@ struct rdb_templates {
 
 /* Reads the template definition that follows its opcode, and adds it to `templates`.  Returns false
  * if it is malformed or its id is already in use. */
-MUST_USE bool rdb_templates_take(struct rdb_templates *templates, struct slice *rest);
+[[nodiscard]] bool rdb_templates_take(struct rdb_templates *templates, struct slice *rest);
 void rdb_templates_free(struct rdb_templates *templates);
 
 /* Reads a hash whose field names come from a template (Redis 8.10), and appends it to `out` as a
  * plain hash without the type byte.  `templates` is NULL for a DUMP payload.  Returns false if the
  * value is malformed or reader->is_too_large is set. */
-MUST_USE bool rdb_template_expand(const struct rdb_templates *templates, unsigned form,
-                                  struct rdb_reader *reader, struct buffer *out);
+[[nodiscard]] bool rdb_template_expand(const struct rdb_templates *templates, unsigned form,
+                                       struct rdb_reader *reader, struct buffer *out);

@@ -39,10 +39,11 @@ bool rdb_modules_can_load(unsigned readers, enum kv_type type);
 
 /* Each of these functions reads one tagged field of a module's value.  It returns false if the
  * field is malformed, or if it has another tag, in which case nothing is consumed. */
-MUST_USE bool rdb_take_tag(struct rdb_reader *reader, enum rdb_tag tag);
-MUST_USE bool rdb_take_unsigned(struct rdb_reader *reader, uint64_t *out);
-MUST_USE bool rdb_take_double(struct rdb_reader *reader, double *out);
-MUST_USE bool rdb_take_bytes(struct rdb_reader *reader, struct buffer *room, struct slice *out);
+[[nodiscard]] bool rdb_take_tag(struct rdb_reader *reader, enum rdb_tag tag);
+[[nodiscard]] bool rdb_take_unsigned(struct rdb_reader *reader, uint64_t *out);
+[[nodiscard]] bool rdb_take_double(struct rdb_reader *reader, double *out);
+[[nodiscard]] bool rdb_take_bytes(struct rdb_reader *reader, struct buffer *room,
+                                  struct slice *out);
 
 void rdb_put_module(struct buffer *out, enum rdb_module module);
 void rdb_put_unsigned(struct buffer *out, uint64_t number);

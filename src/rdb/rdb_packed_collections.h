@@ -21,7 +21,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/slice.h"
 #include "base/text.h"
 
@@ -45,12 +44,12 @@ unsigned rdb_back_length_bytes(size_t entry_size, bool is_short);
 
 /* Starts reading a ziplist, listpack, intset or zipmap.  Returns false if its header or end marker
  * is invalid. */
-MUST_USE bool rdb_packed_begin(struct rdb_packed *packed, enum rdb_packing packing,
-                               struct slice bytes);
+[[nodiscard]] bool rdb_packed_begin(struct rdb_packed *packed, enum rdb_packing packing,
+                                    struct slice bytes);
 /* Reads the next element.  The result points into the input, or into `number` if the element is an
  * integer.  Returns false at the end, or if the element is malformed. */
-MUST_USE bool rdb_packed_next(struct rdb_packed *packed, char number[TEXT_I64_BYTES_MAX],
-                              struct slice *out);
+[[nodiscard]] bool rdb_packed_next(struct rdb_packed *packed, char number[TEXT_I64_BYTES_MAX],
+                                   struct slice *out);
 /* Returns true if all elements were read without error and their number matches the header.  Call
  * this after rdb_packed_next has returned false. */
 bool rdb_packed_is_complete(const struct rdb_packed *packed);

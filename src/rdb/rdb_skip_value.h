@@ -9,7 +9,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/slice.h"
 
 /* The format string of the data that follows the opcode RDB_KEY_METADATA. */
@@ -17,6 +16,6 @@
 
 /* Advances `rest` past a value with the format string `shape`.  Returns false if the value is
  * malformed or truncated. */
-MUST_USE bool rdb_skip(struct slice *rest, const char *shape);
+[[nodiscard]] bool rdb_skip(struct slice *rest, const char *shape);
 /* Returns the position in a format string just after the ']' that closes the '[' before `at`. */
 const char *rdb_shape_close(const char *at);

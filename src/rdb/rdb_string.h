@@ -11,7 +11,6 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 #include "base/slice.h"
 
 /* Takes the first `size` bytes off `rest`; false when there are fewer. */
@@ -26,8 +25,8 @@ static inline bool rdb_take(struct slice *rest, uint64_t size, struct slice *out
     return true;
 }
 /* A little-endian integer with a sign, of 1 to 8 bytes. */
-MUST_USE bool rdb_take_integer(struct slice *rest, unsigned bytes, int64_t *out);
-MUST_USE bool rdb_take_length(struct slice *rest, uint64_t *out);
+[[nodiscard]] bool rdb_take_integer(struct slice *rest, unsigned bytes, int64_t *out);
+[[nodiscard]] bool rdb_take_length(struct slice *rest, uint64_t *out);
 
 struct items;
 
@@ -44,11 +43,12 @@ struct rdb_reader {
 };
 
 /* Points into `reader->rest` or into `room`, which may grow. */
-MUST_USE bool rdb_take_string(struct rdb_reader *reader, struct buffer *room, struct slice *out);
+[[nodiscard]] bool rdb_take_string(struct rdb_reader *reader, struct buffer *room,
+                                   struct slice *out);
 
 void rdb_put_length(struct buffer *out, uint64_t length);
 void rdb_put_string(struct buffer *out, struct slice string);
 
 /* A list of texts in memory: each with its length before it. */
 void rdb_texts_add(struct buffer *texts, struct slice text);
-MUST_USE bool rdb_texts_next(struct slice *rest, struct slice *out);
+[[nodiscard]] bool rdb_texts_next(struct slice *rest, struct slice *out);

@@ -34,7 +34,7 @@ enum rdb_result {
 enum { RDB_ITEM_BYTES = 64 };
 /* Charges `bytes` to the reader's size budget.  Returns false if the budget is too small, or if
  * is_too_large was already set. */
-MUST_USE bool rdb_spend(struct rdb_reader *reader, uint64_t bytes);
+[[nodiscard]] bool rdb_spend(struct rdb_reader *reader, uint64_t bytes);
 enum rdb_result rdb_result_of(const struct rdb_reader *reader, bool is_read);
 
 /* The ways in which the items of a value are arranged in RDB. */
@@ -98,13 +98,13 @@ bool rdb_dialect_supports(const struct rdb_dialect *dialect, struct rdb_form for
 /* Returns true if the value belongs to a module that we do not support.  `value` holds the bytes
  * after the type byte `number`. */
 bool rdb_is_of_unknown_module(unsigned char number, struct slice value);
-MUST_USE enum rdb_result rdb_form_of(unsigned char number, struct slice value,
-                                     struct rdb_form *out);
-MUST_USE enum rdb_result rdb_take_form(struct rdb_reader *reader, struct rdb_form *out);
+[[nodiscard]] enum rdb_result rdb_form_of(unsigned char number, struct slice value,
+                                          struct rdb_form *out);
+[[nodiscard]] enum rdb_result rdb_take_form(struct rdb_reader *reader, struct rdb_form *out);
 /* Reads a string value.  The result points into `reader->rest` or into the scratch buffer `room`,
  * which may grow. */
-MUST_USE enum rdb_result rdb_take_text(struct rdb_reader *reader, struct buffer *room,
-                                       struct slice *out);
+[[nodiscard]] enum rdb_result rdb_take_text(struct rdb_reader *reader, struct buffer *room,
+                                            struct slice *out);
 
 void rdb_put_text(struct buffer *out, struct slice text);
 /* Writes the type byte and length of a string value.  The caller appends the `size` bytes of the

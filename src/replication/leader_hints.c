@@ -20,9 +20,9 @@ enum {
     ALL_MS = 5000,           /* everything is told again: a frame may have been lost */
 };
 
-_Static_assert(HINTS_WIRE_HEAD_BYTES + PARTITIONS_MAX * HINTS_WIRE_ENTRY_BYTES_MAX <=
-                   PEER_FRAME_BYTES_MAX,
-               "one frame is enough");
+static_assert(HINTS_WIRE_HEAD_BYTES + PARTITIONS_MAX * HINTS_WIRE_ENTRY_BYTES_MAX <=
+                  PEER_FRAME_BYTES_MAX,
+              "one frame is enough");
 
 /* What was told of a partition last. */
 struct told {

@@ -70,8 +70,8 @@ bool leader_hints_on_peer_event(struct leader_hints *hints, const struct peer_ev
  * was taken; what another node says (false: malformed). */
 struct slice leader_hints_own(struct leader_hints *hints, uint8_t *out_memory_percent);
 bool leader_hints_have_changed(const struct leader_hints *hints);
-MUST_USE bool leader_hints_take(struct leader_hints *hints, uint64_t from, uint8_t memory_percent,
-                                struct slice body);
+[[nodiscard]] bool leader_hints_take(struct leader_hints *hints, uint64_t from,
+                                     uint8_t memory_percent, struct slice body);
 
 /* What is known of a group, or that of a partition, which another node leads; NULL: nothing. */
 const struct leader_hint *leader_hints_of(const struct leader_hints *hints, uint32_t number);

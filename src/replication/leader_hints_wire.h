@@ -17,7 +17,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/slice.h"
 #include "base/varint.h"
 #include "cluster/raft/confchange.h"
@@ -62,9 +61,9 @@ struct leader_hints_wire_reader {
 };
 
 /* False: malformed, from its head on. */
-MUST_USE bool leader_hints_wire_open(struct slice body, uint32_t partitions,
-                                     struct leader_hints_wire_reader *out_reader,
-                                     struct leader_hints_wire_head *out_head);
+[[nodiscard]] bool leader_hints_wire_open(struct slice body, uint32_t partitions,
+                                          struct leader_hints_wire_reader *out_reader,
+                                          struct leader_hints_wire_head *out_head);
 /* The next entry.  False: no more, or what follows is malformed (leader_hints_wire_is_whole). */
 bool leader_hints_wire_next(struct leader_hints_wire_reader *reader,
                             struct leader_hints_wire_entry *out_entry);

@@ -15,7 +15,6 @@
 
 #include "base/compiler.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A run is a range of consecutive log entries of one term.  It ends where the next run begins. */

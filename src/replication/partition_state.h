@@ -14,7 +14,6 @@
 #include "replication/applied_index_history.h"
 #include "storage/wal/entry.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct hash_set;

@@ -38,14 +38,14 @@ enum {
 
 /* Indexes have 48 bits (entry.h); terms stay below 47 (consensus_term_floor). */
 
-_Static_assert((int)ENTRY_NOOP == (int)RAFT_ENTRY_NOOP, "raft knows an empty entry");
-_Static_assert((int)ENTRY_CONFIG == (int)RAFT_ENTRY_CONFIG, "raft knows a configuration");
-_Static_assert((int)ENTRY_COMMANDS < (int)RAFT_ENTRY_KINDS, "raft passes every other kind through");
-_Static_assert(RAFT_WIRE_HEAD_BYTES_MAX ==
-                   HEAD_BYTES + FIELDS_COUNT * VARINT_BYTES_MAX + 2 + RAFT_CONFIG_BYTES_MAX,
-               "the head fits");
-_Static_assert(RAFT_CONFIG_BYTES_MAX <= UINT16_MAX && RAFT_APPEND_ENTRIES_MAX <= UINT16_MAX,
-               "sizes and counts have 16 bits");
+static_assert((int)ENTRY_NOOP == (int)RAFT_ENTRY_NOOP, "raft knows an empty entry");
+static_assert((int)ENTRY_CONFIG == (int)RAFT_ENTRY_CONFIG, "raft knows a configuration");
+static_assert((int)ENTRY_COMMANDS < (int)RAFT_ENTRY_KINDS, "raft passes every other kind through");
+static_assert(RAFT_WIRE_HEAD_BYTES_MAX ==
+                  HEAD_BYTES + FIELDS_COUNT * VARINT_BYTES_MAX + 2 + RAFT_CONFIG_BYTES_MAX,
+              "the head fits");
+static_assert(RAFT_CONFIG_BYTES_MAX <= UINT16_MAX && RAFT_APPEND_ENTRIES_MAX <= UINT16_MAX,
+              "sizes and counts have 16 bits");
 
 static bool read_head(struct slice *left, const struct raft_wire_route *route,
                       struct raft_message *out_message);

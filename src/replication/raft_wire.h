@@ -26,7 +26,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/slice.h"
 #include "cluster/raft/confchange.h"
 #include "cluster/raft/raft_message.h"
@@ -67,5 +66,5 @@ uint32_t raft_wire_group(struct slice left);
  * they hold no message; *left and *out are undefined then and the connection should end.
  * In out->message.entries, `bytes` is a const struct slice * over the encoded entry; it lives as
  * long as *out and the frame do. */
-MUST_USE bool raft_wire_read(struct slice *left, const struct raft_wire_route *route,
-                             struct raft_wire_message *out);
+[[nodiscard]] bool raft_wire_read(struct slice *left, const struct raft_wire_route *route,
+                                  struct raft_wire_message *out);

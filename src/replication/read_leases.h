@@ -15,9 +15,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
-
-#include <stdbool.h>
 #include <stdint.h>
 
 struct consensus;
@@ -47,8 +44,8 @@ void read_leases_note_step(struct consensus *consensus, struct replica *replica)
 
 /* Returns true if the replica holds a read lease, so that its log has everything that was committed
  * when consensus->now_ms was read.  *out_time is then set to the leader's estimated time. */
-MUST_USE bool read_lease_holds(const struct consensus *consensus, const struct replica *replica,
-                               struct leader_time *out_time);
+[[nodiscard]] bool read_lease_holds(const struct consensus *consensus,
+                                    const struct replica *replica, struct leader_time *out_time);
 /* Records that the read lease has served a read.  In the second half of the lease, this makes the
  * replica request a renewal. */
 void read_lease_use(const struct consensus *consensus, struct replica *replica);

@@ -14,7 +14,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/slice.h"
 #include "cluster/raft/confchange.h"
 #include "cluster/raft/raft.h"
@@ -43,5 +42,5 @@ size_t log_begin_write(const struct log_begin *begin, char *to);
 
 /* Decodes the body of an ENTRY_END, and returns false if it is malformed.  Like log_begin_read, it
  * accepts untrusted bytes. */
-MUST_USE bool log_end_read(struct slice body, struct log_end *out);
-MUST_USE bool log_begin_read(struct slice body, struct log_begin *out);
+[[nodiscard]] bool log_end_read(struct slice body, struct log_end *out);
+[[nodiscard]] bool log_begin_read(struct slice body, struct log_begin *out);

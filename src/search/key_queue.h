@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include "base/compiler.h"
 #include "base/slice.h"
 
 #include <stdint.h>
@@ -15,7 +16,7 @@ struct mark {
     uint16_t partition;
     /* A flag for the caller's use.  The queue ignores it. */
     bool is_removal;
-    char key[];
+    char key[] COUNTED_BY(size);
 };
 
 /* A queue of keys with a hash table for finding duplicates.  A zeroed struct is an empty queue. */

@@ -19,7 +19,7 @@ static inline void tracked_free(uint64_t *bytes, void *memory, size_t size)
 
 /* Offers a block from tracked_resize to the defragmenter, like mover_offer.  Returns the block's
  * possibly new address. */
-MUST_USE void *tracked_offer(struct mover *mover, void *memory, size_t size);
+[[nodiscard]] void *tracked_offer(struct mover *mover, void *memory, size_t size);
 
 /* Copies bytes like mempcpy, but may yield to the event loop during a long copy.  paced_reserve and
  * paced_append are yielding forms of buffer_reserve and buffer_append_slice. */

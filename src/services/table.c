@@ -30,8 +30,8 @@ enum {
 #define ROW(ID, NAME, RUN, PREPARE, ARITY, OPCODE, ...) OPCODE_##ID = (OPCODE),
 #include "command/rows.def"
 };
-_Static_assert((int)OPCODE_watch == CALLS_WATCH_OPCODE,
-               "multi_exec_encoding.c knows a condition by it");
+static_assert((int)OPCODE_watch == CALLS_WATCH_OPCODE,
+              "multi_exec_encoding.c knows a condition by it");
 
 const struct command_table command_table = { command_by_opcode, command_resolve };
 
@@ -100,8 +100,8 @@ static const struct command *const command_opcodes[COMMAND_OPCODE_END + COMMANDS
 };
 
 #define ROW(ID, NAME, RUN, PREPARE, ARITY, OPCODE, ...)                                            \
-    _Static_assert(sizeof(NAME) - 1 >= 2, "lookup knows this length");                             \
-    _Static_assert((OPCODE) < COMMAND_OPCODE_END, "raise COMMAND_OPCODE_END");
+    static_assert(sizeof(NAME) - 1 >= 2, "lookup knows this length");                              \
+    static_assert((OPCODE) < COMMAND_OPCODE_END, "raise COMMAND_OPCODE_END");
 #include "command/rows.def"
 
 uint32_t command_count(void)

@@ -48,8 +48,8 @@ const struct command *command_by_opcode(uint64_t opcode);
  * and the like without STORE that of SORT_RO (store_option_key_lookup.h). */
 const struct command *command_resolve(uint32_t argc, const struct slice *argv);
 
-MUST_USE static inline bool calls_next(uint32_t argc, const struct slice *argv, uint32_t *at,
-                                       struct call *out)
+[[nodiscard]] static inline bool calls_next(uint32_t argc, const struct slice *argv, uint32_t *at,
+                                            struct call *out)
 {
     return *at < argc && calls_read(&command_table, argc, argv, at, out);
 }

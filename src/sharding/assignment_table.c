@@ -8,7 +8,6 @@
 
 #include "base/assert.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 enum { NOBODY = MEMBERS_MAX };

@@ -8,8 +8,6 @@
 #include "base/endian.h"
 #include "base/hash.h"
 
-#include <stdbool.h>
-
 /* Fixed for ever: every node of a cluster must compute the same ring. */
 static const uint64_t POINT_SEED = UINT64_C(0x72696e67706f6931);
 

@@ -12,7 +12,6 @@
 
 #include "base/limits.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 
@@ -22,7 +21,7 @@ enum {
     GROUP_META = 0xFFFF,
 };
 
-_Static_assert((int)PARTITIONS_MAX <= (int)GROUP_WIDE, "numbers of groups are told apart");
+static_assert((int)PARTITIONS_MAX <= (int)GROUP_WIDE, "numbers of groups are told apart");
 
 static inline uint32_t group_number(uint32_t first, uint32_t width)
 {

@@ -27,7 +27,6 @@
 #include "base/compiler.h"
 #include "base/limits.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

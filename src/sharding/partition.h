@@ -13,7 +13,6 @@
 #include "base/assert.h"
 #include "base/limits.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 static inline bool partition_count_is_valid(uint32_t count)

@@ -11,7 +11,6 @@
 #include "sharding/partition.h"
 #include "sharding/settle.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 static void members_take(struct placement_work *work, const struct ring_member *members,

@@ -32,7 +32,6 @@
 #include "base/limits.h"
 #include "sharding/consistent_hash.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct placement {
@@ -45,7 +44,7 @@ struct placement {
     uint32_t meta_count;
 };
 
-_Static_assert(MEMBERS_MESH_MAX <= 16, "a set of nodes fits into before");
+static_assert(MEMBERS_MESH_MAX <= 16, "a set of nodes fits into before");
 
 /* Memory for a computation; large, from the caller, and of no use afterwards. */
 struct placement_work {

@@ -5,8 +5,6 @@
 
 #include "base/assert.h"
 
-#include <stdbool.h>
-
 enum { NOBODY = UINT8_MAX };
 
 /* A breadth-first search from one giver. */

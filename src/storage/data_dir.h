@@ -16,11 +16,9 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/key_colocation_rules.h"
 #include "base/slice.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -90,7 +88,7 @@ enum data_dir_result data_dir_open(struct io *io, const char *path, bool read_on
                                    struct data_dir_meta *meta, struct data_dir **out_dir,
                                    char *detail, size_t detail_size);
 /* Writes the older copy, syncs file and directory.  < 0: -errno. */
-MUST_USE int data_dir_write(struct data_dir *dir, const struct data_dir_meta *meta);
+[[nodiscard]] int data_dir_write(struct data_dir *dir, const struct data_dir_meta *meta);
 /* After a write that has failed: the next start may find the new contents all the same. */
 bool data_dir_may_have_written(const struct data_dir *dir);
 /* Has a worker write `meta` and the users, as they are now.  The directory must not be busy. */
@@ -98,7 +96,7 @@ void data_dir_write_begin(struct data_dir *dir, const struct data_dir_meta *meta
 /* True: the event belongs to that work, and calls for data_dir_on_event.  `dir` may be NULL. */
 bool data_dir_owns(const struct data_dir *dir, const struct io_event *event);
 /* 0: it is written.  -EINPROGRESS: it goes on.  -ECANCELED: data_dir_write has overtaken it. */
-MUST_USE int data_dir_on_event(struct data_dir *dir);
+[[nodiscard]] int data_dir_on_event(struct data_dir *dir);
 /* While that work is under way, the directory must not be closed.  `dir` may be NULL. */
 bool data_dir_is_busy(const struct data_dir *dir);
 /* The text of the users (meta/user_list.h): as it was read, or is to be written next.  Borrowed

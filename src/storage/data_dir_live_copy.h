@@ -12,9 +12,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
-
-#include <stdbool.h>
 #include <stdint.h>
 
 struct aof;
@@ -33,7 +30,7 @@ void data_copy_free(struct data_copy *copy);
 /* Advances the copy; call it once per event loop turn.  Returns 1 while in progress, 0 when
  * complete, or -errno after a failure, once the partial copy has been deleted as far as
  * possible. */
-MUST_USE int data_copy_step(struct data_copy *copy);
+[[nodiscard]] int data_copy_step(struct data_copy *copy);
 /* Handles an I/O event, and returns true if it belonged to this copy.  `copy` may be NULL, as in
  * data_copy_is_busy. */
 bool data_copy_take_event(struct data_copy *copy, const struct io_event *event);

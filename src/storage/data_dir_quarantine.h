@@ -14,10 +14,8 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/slice.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct io;
@@ -34,10 +32,10 @@ void data_aside_name(uint64_t number, bool is_fork, char out[DATA_ASIDE_NAME_BYT
  * -errno on failure. */
 /* Moves the node's files into the subfolder `name`.  Afterwards data_dir_open treats the directory
  * as new. */
-MUST_USE int data_aside(struct io *io, const char *dir, const char *name);
+[[nodiscard]] int data_aside(struct io *io, const char *dir, const char *name);
 /* Finishes an interrupted move of the data files, before the node starts.  A directory that is
  * missing, unreadable or in use is left for data_dir_open to report. */
-MUST_USE int data_aside_finish(struct io *io, const char *dir);
+[[nodiscard]] int data_aside_finish(struct io *io, const char *dir);
 
 /* Deletes the files of an incomplete copy of the data directory (data_dir_live_copy.h). */
 void data_aside_drop_unfinished(struct io *io, const char *dir);

@@ -19,7 +19,7 @@
 
 enum { READ_TRIES = 3 };
 
-_Static_assert(SCRUB_PIECE_BYTES % IO_UNCACHED_ALIGN_BYTES == 0, "pieces are whole blocks");
+static_assert(SCRUB_PIECE_BYTES % IO_UNCACHED_ALIGN_BYTES == 0, "pieces are whole blocks");
 
 void file_check_name(const struct file_check_file *file, char out[FILE_CHECK_NAME_BYTES])
 {

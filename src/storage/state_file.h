@@ -9,7 +9,6 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 
 struct io;
 
@@ -43,4 +42,4 @@ struct buffer state_file_take_text(struct state_file *state_file);
 
 /* Closes the file, after syncing it if it was written, or verifying its checksum if it was read.
  * Returns 0, or the first error as -errno. */
-MUST_USE int state_file_close(struct state_file *state_file);
+[[nodiscard]] int state_file_close(struct state_file *state_file);

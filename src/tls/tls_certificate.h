@@ -5,11 +5,9 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 
 #include <openssl/types.h>
 #include <openssl/x509_vfy.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A verification error in addition to OpenSSL's own: a node's certificate has no extended key
@@ -22,7 +20,7 @@ int64_t tls_certificate_expiry_s(const X509 *certificate);
 bool tls_date_is_ahead(const ASN1_TIME *date);
 /* Appends the certificate's common name to `out`.  Returns false if it has none or several, or if
  * the name contains a NUL. */
-MUST_USE bool tls_certificate_common_name(const X509 *certificate, struct buffer *out);
+[[nodiscard]] bool tls_certificate_common_name(const X509 *certificate, struct buffer *out);
 /* Returns true if the certificate has an extended key usage.  A certificate without one is valid
  * for every use. */
 bool tls_certificate_lists_usages(const X509 *certificate);
@@ -32,7 +30,7 @@ void tls_certificate_explain(const X509 *certificate, int error, const char *nam
                              struct buffer *out);
 /* Makes certificate verification require this host name or IP address.  Returns false if the name
  * is invalid. */
-MUST_USE bool tls_demand_name(X509_VERIFY_PARAM *parameters, const char *name);
+[[nodiscard]] bool tls_demand_name(X509_VERIFY_PARAM *parameters, const char *name);
 /* Appends OpenSSL's reason for the call that has just failed to `out`, and clears OpenSSL's error
  * queue. */
 void tls_library_error(struct buffer *out);

@@ -13,11 +13,9 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 
 #include <openssl/types.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 enum tls_verify {
@@ -75,11 +73,11 @@ struct tls_context {
 
 /* Loads a TLS context from the files in `settings`.  On failure, returns NULL and appends a line to
  * `error` that names the file and its problem. */
-MUST_USE struct tls_context *tls_context_new(const struct tls_settings *settings,
-                                             struct buffer *error);
+[[nodiscard]] struct tls_context *tls_context_new(const struct tls_settings *settings,
+                                                  struct buffer *error);
 /* Drops one reference to the context, and frees it with the last.  NULL is allowed. */
 void tls_context_release(struct tls_context *context);
 /* Returns true if a peer that trusts the same authorities would accept this context's certificate
  * for its role and for `name` (NULL for any name).  Otherwise appends the reason to `error`. */
-MUST_USE bool tls_context_is_trusted(const struct tls_context *context, const char *name,
-                                     struct buffer *error);
+[[nodiscard]] bool tls_context_is_trusted(const struct tls_context *context, const char *name,
+                                          struct buffer *error);

@@ -14,9 +14,7 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct tls_context;
@@ -58,11 +56,11 @@ enum tls_result {
 
 /* Consumes all of the received `bytes`, and appends the decrypted data to `out`, even if the result
  * is a failure. */
-MUST_USE enum tls_result tls_stream_receive(struct tls_stream *stream, struct slice bytes,
-                                            struct buffer *out);
+[[nodiscard]] enum tls_result tls_stream_receive(struct tls_stream *stream, struct slice bytes,
+                                                 struct buffer *out);
 /* Encrypts and sends `bytes`; the handshake must be complete.  Returns the number of bytes
  * accepted, or -errno. */
-MUST_USE int64_t tls_stream_send(struct tls_stream *stream, struct slice bytes);
+[[nodiscard]] int64_t tls_stream_send(struct tls_stream *stream, struct slice bytes);
 /* Sends the stream's buffered output.  Returns true if none remains, or if the connection is
  * broken. */
 bool tls_stream_flush(struct tls_stream *stream);
@@ -73,4 +71,4 @@ bool tls_stream_is_established(const struct tls_stream *stream);
 const char *tls_stream_failure(const struct tls_stream *stream);
 /* Appends the common name of the peer's verified certificate to `out`.  Returns false if there is
  * no such name. */
-MUST_USE bool tls_stream_common_name(const struct tls_stream *stream, struct buffer *out);
+[[nodiscard]] bool tls_stream_common_name(const struct tls_stream *stream, struct buffer *out);

@@ -84,4 +84,4 @@ static inline bool block_is_for_leader(const struct block_message *message)
 void block_message_write(const struct block_message *message, struct buffer *to);
 /* Decodes and removes the first message from untrusted bytes.  Returns false if they do not begin
  * with a valid message. */
-MUST_USE bool block_message_read(struct slice *bytes, struct block_message *out);
+[[nodiscard]] bool block_message_read(struct slice *bytes, struct block_message *out);

@@ -23,10 +23,10 @@ enum {
 };
 
 /* The size of an argument takes at most two bytes in an outline, or four from 16 KiB on. */
-_Static_assert(2 * REQUEST_ARGS_MAX + 2 * (REQUEST_BYTES_MAX >> 14) + FORWARD_WIRE_HEAD_BYTES_MAX +
-                       2 * NAME_BYTES_MAX <
-                   PEER_FRAME_BYTES_MAX,
-               "an outline fits into a frame");
+static_assert(2 * REQUEST_ARGS_MAX + 2 * (REQUEST_BYTES_MAX >> 14) + FORWARD_WIRE_HEAD_BYTES_MAX +
+                      2 * NAME_BYTES_MAX <
+                  PEER_FRAME_BYTES_MAX,
+              "an outline fits into a frame");
 
 static const uint64_t SOURCE_LISTS_KEYS = UINT64_C(1) << 48; /* FEATURE_JUDGED_READS */
 static const uint64_t SOURCE_HAS_SEED = UINT64_C(1) << 49;   /* FEATURE_REQUEST_SEEDS */

@@ -82,9 +82,9 @@ size_t forward_wire_request_write(const struct forward_wire_request *request, st
 
 /* Both move *left behind what they read.  The call's arguments borrow from *left, and its argv is
  * `args` (grows).  False: malformed; *left stays, and *out is undefined. */
-MUST_USE bool forward_wire_request_read(struct slice *left, struct forward_wire_request *out);
-MUST_USE bool forward_wire_call_read(struct slice *left, struct command_args *args,
-                                     struct forward_wire_call *out);
+[[nodiscard]] bool forward_wire_request_read(struct slice *left, struct forward_wire_request *out);
+[[nodiscard]] bool forward_wire_call_read(struct slice *left, struct command_args *args,
+                                          struct forward_wire_call *out);
 
 /* As forward_wire_call_size and forward_wire_call_write. */
 size_t forward_wire_outline_size(const struct command *command, uint32_t argc,
@@ -92,7 +92,8 @@ size_t forward_wire_outline_size(const struct command *command, uint32_t argc,
 void forward_wire_outline_write(const struct command *command, uint32_t argc,
                                 const struct slice *argv, char *to);
 /* *out_bytes: of the arguments, at least one.  False: it is none, and *left stays. */
-MUST_USE bool forward_wire_outline_read(struct slice *left, struct slice *out, size_t *out_bytes);
+[[nodiscard]] bool forward_wire_outline_read(struct slice *left, struct slice *out,
+                                             size_t *out_bytes);
 /* The call of an outline that was read, and of its arguments' bytes; it borrows from both. */
 struct forward_wire_call forward_wire_outline_fill(struct slice outline, struct spool *spool,
                                                    struct command_args *args);
@@ -130,4 +131,4 @@ enum { FORWARD_WIRE_ANSWER_HEAD_BYTES_MAX = 8 + 1 + 3 * 10 };
 
 /* Writes at most FORWARD_WIRE_ANSWER_HEAD_BYTES_MAX and resp.size bytes; returns how many. */
 size_t forward_wire_answer_write(const struct forward_wire_answer *answer, char *to);
-MUST_USE bool forward_wire_answer_read(struct slice *left, struct forward_wire_answer *out);
+[[nodiscard]] bool forward_wire_answer_read(struct slice *left, struct forward_wire_answer *out);

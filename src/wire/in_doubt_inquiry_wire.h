@@ -49,6 +49,6 @@ void inquiry_wire_finding_append(struct buffer *to, struct finding finding);
 
 /* Each of these decodes one item and advances *left past it.  It returns false if the input is
  * malformed. */
-MUST_USE bool inquiry_wire_head_read(struct slice *left, struct inquiry_head *out);
-MUST_USE bool inquiry_wire_write_read(struct slice *left, struct inquired_write *out);
-MUST_USE bool inquiry_wire_finding_read(struct slice *left, struct finding *out);
+[[nodiscard]] bool inquiry_wire_head_read(struct slice *left, struct inquiry_head *out);
+[[nodiscard]] bool inquiry_wire_write_read(struct slice *left, struct inquired_write *out);
+[[nodiscard]] bool inquiry_wire_finding_read(struct slice *left, struct finding *out);

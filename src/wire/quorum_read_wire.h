@@ -102,6 +102,6 @@ size_t quorum_value_write(const struct quorum_value *value, char *to);
 
 /* Each of these decodes one item and advances *left past it.  It returns false if the input is
  * malformed, and *left and *out are then undefined. */
-MUST_USE bool quorum_question_read(struct slice *left, struct quorum_question *out);
-MUST_USE bool quorum_response_read(struct slice *left, struct quorum_response *out);
-MUST_USE bool quorum_value_read(struct slice *left, struct quorum_value *out);
+[[nodiscard]] bool quorum_question_read(struct slice *left, struct quorum_question *out);
+[[nodiscard]] bool quorum_response_read(struct slice *left, struct quorum_response *out);
+[[nodiscard]] bool quorum_value_read(struct slice *left, struct quorum_value *out);

@@ -86,5 +86,5 @@ static inline bool dictionary_call_is_next(struct slice left)
 /* Decodes a call with dictionary references, like forward_wire_call_read.  Every such call of a
  * link must be read, even if it is then refused.  The arguments also point into the dictionary,
  * until the next call is read. */
-MUST_USE bool dictionary_call_read(struct dictionary *dictionary, struct slice *left,
-                                   struct command_args *args, struct forward_wire_call *out);
+[[nodiscard]] bool dictionary_call_read(struct dictionary *dictionary, struct slice *left,
+                                        struct command_args *args, struct forward_wire_call *out);

@@ -9,7 +9,7 @@
 /* The kind of search request (enum round_kind) takes this many low bits of its first varint, and
  * the cluster version is stored above them. */
 enum { ROUND_BITS = 4 };
-_Static_assert(ROUND_KINDS <= 1 << ROUND_BITS, "a round leaves room for the version");
+static_assert(ROUND_KINDS <= 1 << ROUND_BITS, "a round leaves room for the version");
 
 /* Returns the bits that an aligned range of partitions occupies in each 64-bit word of a partition
  * set. */

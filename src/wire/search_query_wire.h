@@ -105,11 +105,11 @@ static inline bool round_is_of_series(enum round_kind kind)
 /* These encode and decode a search request and a set of partitions.  `count` is the cluster's
  * number of partitions.  The readers accept untrusted bytes. */
 void query_call_write(const struct query_call *call, uint32_t count, struct buffer *out);
-MUST_USE bool query_call_read(struct slice bytes, uint32_t count, struct command_args *args,
-                              struct query_call *out);
+[[nodiscard]] bool query_call_read(struct slice bytes, uint32_t count, struct command_args *args,
+                                   struct query_call *out);
 void query_partitions_write(const struct index_partitions *set, uint32_t count, struct buffer *out);
-MUST_USE bool query_partitions_read(struct slice bytes, uint32_t count,
-                                    struct index_partitions *out);
+[[nodiscard]] bool query_partitions_read(struct slice bytes, uint32_t count,
+                                         struct index_partitions *out);
 
 /* These test whether a set contains any partition of a Raft group's range
  * (sharding/group_id_encoding.h), and add that range to it.  If `among` is not NULL, only its

@@ -3,6 +3,7 @@
  */
 #include "wire/txn_step_wire.h"
 
+#include "base/compiler.h"
 #include "base/endian.h"
 
 /* The field step.shift, the log2 of the number of partitions covered, is encoded in the same varint

@@ -205,8 +205,8 @@ void step_write(struct buffer *to, const struct step *step);
 void step_reply_write(struct buffer *to, const struct step_reply *reply);
 /* These decode untrusted bytes, and return false if they are malformed.  out->body points into
  * `bytes`. */
-MUST_USE bool step_read(struct slice bytes, struct step *out);
-MUST_USE bool step_reply_read(struct slice bytes, struct step_reply *out);
+[[nodiscard]] bool step_read(struct slice bytes, struct step *out);
+[[nodiscard]] bool step_reply_read(struct slice bytes, struct step_reply *out);
 
 /* The expiry time that a leader reports when a transaction reads a key (OPERATION_KEY) that it has
  * found expired. */

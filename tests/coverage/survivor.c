@@ -36,7 +36,7 @@ static void share_counters(void)
     ASSERT(shared == first);
 }
 
-static NORETURN void outlive(pid_t server)
+[[noreturn]] static void outlive(pid_t server)
 {
     /* The runner kills a test's process group, and tests wait for the end of a server's output. */
     (void)setpgid(0, 0);

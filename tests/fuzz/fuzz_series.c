@@ -82,7 +82,7 @@ static void rules_run(struct slice input, struct series *series)
         }
         struct series_rule rule;
         if (series_rule_at(series, 0, &rule)) {
-            (void)!series_rule_open_bucket(&rule, &sample);
+            (void)series_rule_open_bucket(&rule, &sample);
         }
     }
     links.size = 0;
@@ -141,7 +141,7 @@ static void query_run(struct slice input, const struct series *series)
     struct series_query query;
     struct series_scan scan;
     struct series_row row;
-    (void)!series_value_read(argv[count - 1], &row.values[0]);
+    (void)series_value_read(argv[count - 1], &row.values[0]);
     if (series_query_read(words, input.size % 2 == 1, &query) == NULL) {
         series_scan_begin(&scan, series, &query);
         for (uint32_t i = 0; i < STEPS_MAX && series_scan_next(&scan, &row) != SERIES_END; i++) {

@@ -8,8 +8,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 /* Chooses another mutant than the environment has.  Returns the one before, or NULL. */
 const char *mutant_choose(const char *name);
 bool mutant_is_chosen(const char *name);

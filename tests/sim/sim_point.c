@@ -97,7 +97,7 @@ static const struct {
     { "txn_told", ANYBODY, STEP_ANY, "transaction: all have been told" },
 };
 
-_Static_assert(ARRAY_COUNT(points) <= SIM_POINTS_MAX, "there is a place for each");
+static_assert(ARRAY_COUNT(points) <= SIM_POINTS_MAX, "there is a place for each");
 
 uint32_t sim_points_count(void)
 {

@@ -5,7 +5,6 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 
 enum { ACKS_AWAITED = 16 };
 
@@ -25,7 +24,7 @@ struct replica_acks {
 
 /* Parses bytes from the replica, records each REPLCONF ACK, and ignores other commands.  Returns
  * false if the bytes are malformed or a command is too long. */
-MUST_USE bool replica_acks_hear(struct replica_acks *acks, struct slice bytes);
+[[nodiscard]] bool replica_acks_hear(struct replica_acks *acks, struct slice bytes);
 /* Records that the replica will have all commits up to `time_ms` once it has acknowledged
  * `offset`. */
 void replica_acks_await(struct replica_acks *acks, uint64_t offset, uint64_t time_ms);

@@ -27,7 +27,7 @@ enum { REPLICATION_ID_BYTES = 40 };
 void replication_id_write(const struct replication_id *id, struct buffer *out);
 /* Parses a replication id.  Returns false if it comes from another kind of server, or from a build
  * that encodes the stream differently. */
-MUST_USE bool replication_id_read(struct slice text, struct replication_id *out);
+[[nodiscard]] bool replication_id_read(struct slice text, struct replication_id *out);
 
 struct checkpoint {
     uint64_t offset, stamp;

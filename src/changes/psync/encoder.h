@@ -46,7 +46,7 @@ bool encoder_can_reach(const struct encoder *encoder, uint64_t stamp);
 /* Queues a commit or heartbeat, after all earlier bytes were taken.  Its commands must stay valid
  * until they are taken.  Returns false if a clock has jumped so far ahead that too many PINGs would
  * be needed. */
-MUST_USE bool encoder_put(struct encoder *encoder, const struct commit *commit);
+[[nodiscard]] bool encoder_put(struct encoder *encoder, const struct commit *commit);
 /* Returns up to `bytes_max` of the stream's next bytes, or an empty slice if all have been
  * taken. */
 struct slice encoder_take(struct encoder *encoder, uint64_t bytes_max);

@@ -64,18 +64,18 @@ struct archive_path archive_path(const char *dir, uint64_t id, const char *suffi
 bool archive_exists(const char *dir);
 /* Opens the backup's directory and lists its files.  The caller must call archive_close even if
  * this fails. */
-MUST_USE bool archive_open(struct archive *archive, const char *dir, bool is_reader,
-                           struct buffer *error);
+[[nodiscard]] bool archive_open(struct archive *archive, const char *dir, bool is_reader,
+                                struct buffer *error);
 void archive_close(struct archive *archive);
 /* Maps the increment file with this id into memory: the finished file if it exists, otherwise the
  * ".open" file. */
-MUST_USE bool archive_map(const char *dir, uint64_t id, struct mapped *file, bool *out_is_finished,
-                          struct buffer *error);
+[[nodiscard]] bool archive_map(const char *dir, uint64_t id, struct mapped *file,
+                               bool *out_is_finished, struct buffer *error);
 /* Maps an increment file like archive_map, in a directory that may be a copy in progress.  If the
  * finished file is truncated and the ".open" file also exists, the longer of the two is mapped and
  * reported as unfinished. */
-MUST_USE bool archive_map_arrived(const char *dir, uint64_t id, struct mapped *file,
-                                  bool *out_is_finished, struct buffer *error);
+[[nodiscard]] bool archive_map_arrived(const char *dir, uint64_t id, struct mapped *file,
+                                       bool *out_is_finished, struct buffer *error);
 
 struct archive_base {
     struct archive_path path;
@@ -84,10 +84,10 @@ struct archive_base {
 };
 
 /* Reads the manifest and the change stream position of the base backup with index `at`. */
-MUST_USE bool archive_base_read(const struct archive *archive, uint32_t at,
-                                struct archive_base *out, struct buffer *error);
+[[nodiscard]] bool archive_base_read(const struct archive *archive, uint32_t at,
+                                     struct archive_base *out, struct buffer *error);
 /* Verifies the checksums of all files of the backup at `path`. */
-MUST_USE bool archive_base_check(const char *path, struct buffer *error);
+[[nodiscard]] bool archive_base_check(const char *path, struct buffer *error);
 
 enum span_end {
     /* The requested `until_stamp` was reached. */

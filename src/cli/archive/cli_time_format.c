@@ -5,6 +5,7 @@
 #include "cli/archive/cli_time_format.h"
 
 #include "base/buffer.h"
+#include "base/compiler.h"
 #include "base/text.h"
 
 #include <limits.h>

@@ -4,8 +4,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
-
 #include <stdint.h>
 
 struct cli_time_text {
@@ -14,7 +12,7 @@ struct cli_time_text {
 
 /* Parses a time, which is local unless it names a zone.  Returns NULL, or a message if the text is
  * invalid or ambiguous.  A zone name changes TZ temporarily, so no other thread may be running. */
-MUST_USE const char *cli_time_parse(const char *text, uint64_t now_ms, uint64_t *out_ms);
+[[nodiscard]] const char *cli_time_parse(const char *text, uint64_t now_ms, uint64_t *out_ms);
 /* Formats a time in UTC, as in "2026-12-26T14:02:59.000Z". */
 struct cli_time_text cli_time_show(uint64_t time_ms);
 /* Formats a time in UTC, followed by the local time if that differs. */

@@ -74,7 +74,7 @@ void increment_note_put(struct buffer *out, char kind, struct slice text);
 /* Appends the next text attached to a heartbeat record (a note, such as the list of users) to
  * `text`.  Returns false if there are no more notes, in which case *rest is empty, or if they are
  * malformed. */
-MUST_USE bool increment_note_next(struct slice *rest, char *out_kind, struct buffer *text);
+[[nodiscard]] bool increment_note_next(struct slice *rest, char *out_kind, struct buffer *text);
 
 /* A command parsed from an increment file.  A zeroed struct is valid and empty. */
 struct increment_command {
@@ -85,5 +85,5 @@ struct increment_command {
 
 /* Parses the next command of a commit, skipping MULTI and EXEC.  Returns false if there are no more
  * commands, in which case *rest is empty, or if they are malformed. */
-MUST_USE bool increment_command_next(struct slice *rest, struct increment_command *command);
+[[nodiscard]] bool increment_command_next(struct slice *rest, struct increment_command *command);
 void increment_command_free(struct increment_command *command);

@@ -32,16 +32,16 @@ struct writer {
 };
 
 /* Finds the position at which the increment files end, and finishes a file that was left open. */
-MUST_USE bool writer_recover(struct writer *writer);
+[[nodiscard]] bool writer_recover(struct writer *writer);
 /* Returns an id for a new file or base backup.  It is greater than all earlier ids, even if the
  * clock was set back. */
 uint64_t writer_next_id(struct writer *writer);
 /* Creates a new increment file that starts at writer->state. */
-MUST_USE bool writer_begin(struct writer *writer, bool is_gap);
+[[nodiscard]] bool writer_begin(struct writer *writer, bool is_gap);
 /* Appends a commit of `count` commands.  If `count` is 0 it appends a heartbeat, and `commands`
  * holds any changed users or settings, encoded by increment_note_put. */
-MUST_USE bool writer_add(struct writer *writer, uint64_t stamp, uint64_t time_ms,
-                         struct slice commands, size_t count);
-MUST_USE bool writer_sync(struct writer *writer);
-MUST_USE bool writer_finish(struct writer *writer);
+[[nodiscard]] bool writer_add(struct writer *writer, uint64_t stamp, uint64_t time_ms,
+                              struct slice commands, size_t count);
+[[nodiscard]] bool writer_sync(struct writer *writer);
+[[nodiscard]] bool writer_finish(struct writer *writer);
 void writer_close(struct writer *writer);

@@ -5,7 +5,6 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -27,6 +26,6 @@ struct backup_metrics {
 
 /* Starts the thread that serves /metrics.  An empty `host` means 127.0.0.1.  The thread keeps a
  * pointer to `metrics`, so the struct must not move. */
-MUST_USE bool backup_metrics_open(struct backup_metrics *metrics, struct slice host, uint16_t port,
-                                  struct buffer *error);
+[[nodiscard]] bool backup_metrics_open(struct backup_metrics *metrics, struct slice host,
+                                       uint16_t port, struct buffer *error);
 void backup_metrics_close(struct backup_metrics *metrics);

@@ -115,7 +115,7 @@ static const char *place_check(const struct cli_move_options *options, bool writ
                : NULL;
 }
 
-_Static_assert(TEXT_GLOB_SURE_BYTES == 256, "the text says so");
+static_assert(TEXT_GLOB_SURE_BYTES == 256, "the text says so");
 
 const char *archive_options_check(const struct cli_move_options *options, bool is_backup,
                                   bool is_restore, const char *path)

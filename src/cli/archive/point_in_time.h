@@ -51,9 +51,10 @@ const struct point_in_time_facts *point_in_time_facts(const struct point_in_time
 /* Calls `fn` for each key of one part of the restored data, in the same order every time.  A part
  * is a share of the changed keys, or the unchanged keys of one file of the base backup.  Keys that
  * --match does not select may be included. */
-MUST_USE bool point_in_time_walk(struct point_in_time *point_in_time, uint32_t part, record_fn *fn,
-                                 void *context);
+[[nodiscard]] bool point_in_time_walk(struct point_in_time *point_in_time, uint32_t part,
+                                      record_fn *fn, void *context);
 /* Checks the options for a source that is not a continuous backup.  Returns false, with an error,
  * if they include --until. */
-MUST_USE bool point_in_time_is_not_asked(const char *path, const struct cli_move_options *options,
-                                         struct buffer *error);
+[[nodiscard]] bool point_in_time_is_not_asked(const char *path,
+                                              const struct cli_move_options *options,
+                                              struct buffer *error);

@@ -37,13 +37,13 @@ void headroom_return(struct headroom *headroom, struct cli_load *load);
 
 /* Records the nodes' eviction counters; call it before the first write.  Returns false with the
  * reason in load->error. */
-MUST_USE bool headroom_begin(struct headroom *headroom, struct cli_load *load);
+[[nodiscard]] bool headroom_begin(struct headroom *headroom, struct cli_load *load);
 /* Prints how many keys the nodes have evicted since headroom_begin, if any.  Returns false with the
  * reason in load->error. */
-MUST_USE bool headroom_report(struct headroom *headroom, struct cli_load *load);
+[[nodiscard]] bool headroom_report(struct headroom *headroom, struct cli_load *load);
 void headroom_free(struct headroom *headroom);
 
 /* Checks that `record` can be written without causing evictions, and accounts for its size.
  * Returns false with the reason in load->error. */
-MUST_USE bool headroom_take(struct headroom *headroom, struct cli_load *load,
-                            const struct rdb_record *record);
+[[nodiscard]] bool headroom_take(struct headroom *headroom, struct cli_load *load,
+                                 const struct rdb_record *record);

@@ -54,4 +54,4 @@ void sidecar_watch_beat(struct sidecar_watch *watch, const struct client_node *n
                         struct buffer *notes);
 /* Updates `sidecars` with the users and settings in `notes`, the texts stored with a heartbeat
  * record of the backup.  Returns false if they are malformed. */
-MUST_USE bool sidecar_notes_take(struct sidecars *sidecars, struct slice notes);
+[[nodiscard]] bool sidecar_notes_take(struct sidecars *sidecars, struct slice notes);

@@ -15,10 +15,8 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 #include "base/limits.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 
@@ -54,7 +52,7 @@ void backup_sums_end(struct backup_sums *sums);
 /* Writes the name of a partition's file, such as "00017.rdb", to `out`. */
 void backup_name(uint32_t partition, char out[BACKUP_NAME_BYTES]);
 /* Parses a manifest from its beginning.  Returns 0, or the number of the first invalid line. */
-MUST_USE uint32_t backup_manifest_read(FILE *file, struct backup_manifest *out);
+[[nodiscard]] uint32_t backup_manifest_read(FILE *file, struct backup_manifest *out);
 void backup_warn_if_old(const struct backup_manifest *manifest, const char *dir);
 void backup_manifest_free(struct backup_manifest *manifest);
 /* Verifies a file's bytes against its checksums in the manifest.  Returns UINT64_MAX if it is

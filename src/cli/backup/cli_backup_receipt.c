@@ -3,6 +3,7 @@
  */
 #include "cli/backup/cli_backup_receipt.h"
 
+#include "base/compiler.h"
 #include "services/backup/completion_marker.h"
 
 enum { WAIT_MS = 1000 };

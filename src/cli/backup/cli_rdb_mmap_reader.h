@@ -11,7 +11,7 @@
 enum { CLI_PATH_BYTES = 4096 };
 
 /* Writes all of `bytes` to `fd`.  Returns false, with errno set, on an error. */
-MUST_USE bool cli_write_all(int fd, struct slice bytes);
+[[nodiscard]] bool cli_write_all(int fd, struct slice bytes);
 
 /* A file that is mapped into memory for reading.  A zeroed struct counts as closed. */
 struct mapped {
@@ -22,17 +22,17 @@ struct mapped {
 };
 
 /* Maps the file `name` in the directory `dir`.  If `dir` is NULL, `name` is the whole path. */
-MUST_USE bool mapped_open(struct mapped *file, const char *dir, const char *name,
-                          struct buffer *error);
+[[nodiscard]] bool mapped_open(struct mapped *file, const char *dir, const char *name,
+                               struct buffer *error);
 /* Maps the open file `fd`, which the caller still has to close. */
-MUST_USE bool mapped_take(struct mapped *file, int fd, struct buffer *error);
+[[nodiscard]] bool mapped_take(struct mapped *file, int fd, struct buffer *error);
 void mapped_close(struct mapped *file);
 
 /* Validates the RDB data at the start of the file, including its checksum, and adds the number of
  * keys in `databases`, which may be NULL, to *keys.  *out is left at the end of the RDB data, and
  * the caller must free it even after a failure. */
-MUST_USE bool mapped_check(const struct mapped *file, const struct database_set *databases,
-                           struct rdb_file *out, uint64_t *keys, struct buffer *error);
+[[nodiscard]] bool mapped_check(const struct mapped *file, const struct database_set *databases,
+                                struct rdb_file *out, uint64_t *keys, struct buffer *error);
 /* Returns true if commands, or any other data, follow the RDB data that mapped_check has read. */
 bool mapped_has_trailing_data(const struct rdb_file *checked);
 
@@ -41,8 +41,8 @@ bool mapped_has_trailing_data(const struct rdb_file *checked);
 typedef bool record_fn(void *context, const struct rdb_record *record, uint64_t position);
 /* Calls `fn` for each record of a file that mapped_check has validated, until `fn` returns
  * false. */
-MUST_USE bool mapped_walk(const struct mapped *file, record_fn *fn, void *context,
-                          struct buffer *error);
+[[nodiscard]] bool mapped_walk(const struct mapped *file, record_fn *fn, void *context,
+                               struct buffer *error);
 
 struct files {
     /* The path of the single file, or of the backup's directory. */
@@ -55,10 +55,11 @@ struct files {
 };
 
 void files_of_one(struct files *files, const char *path);
-MUST_USE bool files_of_backup(struct files *files, const char *dir, struct buffer *error);
+[[nodiscard]] bool files_of_backup(struct files *files, const char *dir, struct buffer *error);
 void files_free(struct files *files);
-MUST_USE bool files_open(struct files *files, uint32_t at, struct buffer *error);
+[[nodiscard]] bool files_open(struct files *files, uint32_t at, struct buffer *error);
 /* Maps file number `at`, verifies it against the manifest's checksums, and then validates it with
  * mapped_check. */
-MUST_USE bool files_check(struct files *files, uint32_t at, const struct database_set *databases,
-                          struct rdb_file *out, uint64_t *keys, struct buffer *error);
+[[nodiscard]] bool files_check(struct files *files, uint32_t at,
+                               const struct database_set *databases, struct rdb_file *out,
+                               uint64_t *keys, struct buffer *error);

@@ -112,17 +112,18 @@ void cli_load_free(struct cli_load *load);
 /* Queues a record for writing, and blocks while too many requests are in flight.  `position` is the
  * record's place in the source.  Returns false, with load->error set, if loading cannot
  * continue. */
-MUST_USE bool cli_load_write(struct cli_load *load, const struct rdb_record *record,
-                             uint64_t position);
+[[nodiscard]] bool cli_load_write(struct cli_load *load, const struct rdb_record *record,
+                                  uint64_t position);
 /* Queues the deletion of the record's key in the cluster. */
-MUST_USE bool cli_load_delete(struct cli_load *load, const struct rdb_record *record);
-MUST_USE bool cli_load_compare(struct cli_load *load, const struct rdb_record *record);
+[[nodiscard]] bool cli_load_delete(struct cli_load *load, const struct rdb_record *record);
+[[nodiscard]] bool cli_load_compare(struct cli_load *load, const struct rdb_record *record);
 /* Queues a check that the cluster does not have `key`, which the source lacks. */
-MUST_USE bool cli_load_compare_absent(struct cli_load *load, uint32_t database, struct slice key);
+[[nodiscard]] bool cli_load_compare_absent(struct cli_load *load, uint32_t database,
+                                           struct slice key);
 /* Asks the target for its number of databases.  Returns 0 with the reason in load->error. */
 uint32_t cli_load_databases(struct cli_load *load);
 /* Waits for the replies to all queued requests.  Returns false if load->error is set. */
-MUST_USE bool cli_load_finish(struct cli_load *load);
+[[nodiscard]] bool cli_load_finish(struct cli_load *load);
 /* Returns the source position of the first record whose write is still unacknowledged, or
  * UINT64_MAX if there is none. */
 uint64_t cli_load_position(const struct cli_load *load);
@@ -142,8 +143,8 @@ void load_differs(struct cli_load *load, uint64_t *counter, uint32_t database, s
 const char *load_unfit(const struct rdb_record *record);
 /* Parses a DUMP payload into the record's RDB type (`form`) and value, which may point into `room`.
  * Returns false if the payload is damaged. */
-MUST_USE bool load_take_payload(struct slice payload, struct rdb_record *record,
-                                struct buffer *room);
+[[nodiscard]] bool load_take_payload(struct slice payload, struct rdb_record *record,
+                                     struct buffer *room);
 /* Builds the RESTORE payload of a record in `room`, and returns it. */
 struct slice load_payload(const struct rdb_record *record, struct buffer *room);
 /* Returns true if a key with this expiry time may already be gone, in the cluster or in the source.
@@ -165,14 +166,14 @@ const struct cli_reply *load_ask(struct cli_load *load, uint32_t database, const
                                  uint32_t count);
 /* Selects the database on an open connection that awaits no reply.  Returns false with the reason
  * in conn->error. */
-MUST_USE bool load_conn_select(struct cli_conn *conn, uint32_t database);
-MUST_USE enum rdb_result load_form(const struct rdb_record *record, struct rdb_form *out);
+[[nodiscard]] bool load_conn_select(struct cli_conn *conn, uint32_t database);
+[[nodiscard]] enum rdb_result load_form(const struct rdb_record *record, struct rdb_form *out);
 /* Returns true if the record's value is too large to be written with a single RESTORE. */
 bool load_is_large(const struct rdb_record *record);
 /* Emits the commands that rebuild the record's value, without its expiry, under the emitter's
  * key. */
-MUST_USE enum rdb_result load_emit(const struct rdb_record *record, struct emitter *emitter);
-MUST_USE bool load_large(struct cli_load *load, const struct rdb_record *record);
+[[nodiscard]] enum rdb_result load_emit(const struct rdb_record *record, struct emitter *emitter);
+[[nodiscard]] bool load_large(struct cli_load *load, const struct rdb_record *record);
 
 /* ── cli_load_convert.c ──────────────────────────────────────────────────────────────────────── */
 
@@ -199,11 +200,11 @@ enum load_conversion load_convert_for_target(struct cli_load *load, struct rdb_r
 
 /* Computes a digest of a non-string value, leaving out the fields that expire by `after_ms`.
  * Returns false if the value cannot be parsed. */
-MUST_USE bool load_digest(const struct rdb_record *record, uint64_t after_ms,
-                          struct rdb_digest *out);
+[[nodiscard]] bool load_digest(const struct rdb_record *record, uint64_t after_ms,
+                               struct rdb_digest *out);
 /* Compares a record with the cluster's key, like cli_load_compare, but works for values that are
  * too large for DUMP. */
-MUST_USE bool load_compare_large(struct cli_load *load, const struct rdb_record *record);
+[[nodiscard]] bool load_compare_large(struct cli_load *load, const struct rdb_record *record);
 
 /* Writes `key` to `out` for printing: quoted, escaped, and truncated if it is long. */
 void load_show_key(struct slice key, char out[LOAD_SAMPLE_BYTES * 4]);

@@ -4,7 +4,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "cli/config_sync/config_sync.h"
 
 /* Returns the server's number of databases, or 0 if the connection is lost.  It needs no right to
@@ -12,5 +11,5 @@
 uint32_t target_databases_count(struct config_sync_server target);
 /* Makes sure that the target has `database`, by raising its count to a power of two if necessary.
  * Returns the count, or 0 with the reason in `error`. */
-MUST_USE uint32_t target_databases_reach(struct config_sync_server target, uint32_t database,
-                                         struct buffer *error);
+[[nodiscard]] uint32_t target_databases_reach(struct config_sync_server target, uint32_t database,
+                                              struct buffer *error);

@@ -7,6 +7,7 @@
  */
 #include "cli/changes/cli_changes.h"
 
+#include "base/compiler.h"
 #include "base/text.h"
 #include "cli/cli_error_throttle.h"
 #include "cli/shell/cli_print.h"

@@ -22,8 +22,8 @@ struct cli_saved_nodes {
 
 /* Connects `conn` to its own address or, if that is unreachable, to a node from the saved file.
  * After a refused login no other node is tried. */
-MUST_USE bool cli_saved_nodes_open(struct cli_saved_nodes *saved_nodes, struct cli_conn *conn,
-                                   struct buffer *error);
+[[nodiscard]] bool cli_saved_nodes_open(struct cli_saved_nodes *saved_nodes, struct cli_conn *conn,
+                                        struct buffer *error);
 /* If `nodes` was initialised through a fallback node, adds the address that the user named and the
  * addresses in the saved file. */
 void cli_saved_nodes_recall(const struct cli_saved_nodes *saved_nodes, struct cli_node_pool *nodes);

@@ -16,8 +16,9 @@
 /* Returns true if the copy may follow the source that sent `offered`.  `held` is the copy's
  * position, zeroed if it has none; `allowed` is --new-source, or 0.  Otherwise `error` explains the
  * problem and ends with what to type "to `purpose`". */
-MUST_USE bool cli_source_guard_admits(struct position held, struct position offered,
-                                      uint32_t allowed, const char *purpose, struct buffer *error);
+[[nodiscard]] bool cli_source_guard_admits(struct position held, struct position offered,
+                                           uint32_t allowed, const char *purpose,
+                                           struct buffer *error);
 /* Prints a warning if the source is a different cluster than before and has no keys.  It asks over
  * a separate connection. */
 void cli_source_guard_warn_if_empty(struct position held, struct position offered,

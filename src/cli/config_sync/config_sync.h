@@ -12,7 +12,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "cli/import/cli_key_hash_set.h"
 #include "client/cli_resp.h"
 
@@ -99,22 +98,23 @@ void config_sync_users_add(struct buffer *text, const struct cli_reply *reply);
 
 /* These read the server's settings or users into `text`.  If the server refuses, `text` stays empty
  * and *out_why is its error, valid until the next request. */
-MUST_USE bool config_sync_settings_read(struct config_sync_server server, struct buffer *text,
-                                        struct slice *out_why);
-MUST_USE bool config_sync_users_read(struct config_sync_server server, struct buffer *text,
-                                     struct slice *out_why);
+[[nodiscard]] bool config_sync_settings_read(struct config_sync_server server, struct buffer *text,
+                                             struct slice *out_why);
+[[nodiscard]] bool config_sync_users_read(struct config_sync_server server, struct buffer *text,
+                                          struct slice *out_why);
 
-MUST_USE bool config_sync_settings(struct config_sync *config_sync, struct slice theirs);
+[[nodiscard]] bool config_sync_settings(struct config_sync *config_sync, struct slice theirs);
 /* Reports the settings that config_sync_settings would skip, without writing anything. */
-MUST_USE bool config_sync_settings_preview(struct config_sync *config_sync, struct slice theirs);
+[[nodiscard]] bool config_sync_settings_preview(struct config_sync *config_sync,
+                                                struct slice theirs);
 
 /* Copies the users in `theirs` to the target, and deletes those that the source had in `earlier`
  * but no longer has.  It never changes the logged-in user or removes the password of `default`.  It
  * starts no further write after `until_ms`, by client_now_ms. */
-MUST_USE bool config_sync_users(struct config_sync *config_sync, struct slice theirs,
-                                struct slice earlier, uint64_t until_ms);
+[[nodiscard]] bool config_sync_users(struct config_sync *config_sync, struct slice theirs,
+                                     struct slice earlier, uint64_t until_ms);
 /* Gives a user on the target exactly the rules in its ACL LIST line.  A refusal is printed and
  * counted in carry->refusals. */
-MUST_USE bool config_sync_user_write(struct config_sync *config_sync, struct slice line);
+[[nodiscard]] bool config_sync_user_write(struct config_sync *config_sync, struct slice line);
 /* Returns the user name in a line of ACL LIST. */
 struct slice config_sync_user_name(struct slice line);

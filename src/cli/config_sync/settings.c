@@ -188,7 +188,7 @@ static bool is_exceeded(const struct setting *setting)
 /* Returns the value that the target should get.  A Redis may have more databases than minidb. */
 static struct slice value_within_limits(struct slice name, struct slice value)
 {
-    _Static_assert(DATABASES_MAX == 4096, "the text below names it");
+    static_assert(DATABASES_MAX == 4096, "the text below names it");
     uint64_t count = 0;
     bool is_too_high = slice_equal(name, slice_from("databases")) && text_to_u64(value, &count) &&
                        count > DATABASES_MAX;

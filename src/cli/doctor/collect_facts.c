@@ -6,6 +6,7 @@
  */
 #include "cli/doctor/collect_facts.h"
 
+#include "base/compiler.h"
 #include "cli/cli_safe_to_stop.h"
 #include "cli/doctor/support_report.h"
 

@@ -10,4 +10,4 @@
 /* Fills `facts` for all members.  Returns false, with the reason in conn->error, only if the
  * members cannot be listed.  A later failure is recorded as the error of the affected sheet of
  * facts. */
-MUST_USE bool doctor_collect(struct cli_conn *conn, struct doctor_facts *facts);
+[[nodiscard]] bool doctor_collect(struct cli_conn *conn, struct doctor_facts *facts);

@@ -21,7 +21,7 @@ bool aof_has_manifest(const char *path);
 bool aof_begins_with_commands(struct slice bytes);
 /* Returns false, with a message in import->error, if import->from is just one file of a multi-part
  * AOF. */
-MUST_USE bool aof_is_not_a_part(struct import *import);
+[[nodiscard]] bool aof_is_not_a_part(struct import *import);
 /* Replays the AOF at import->from in memory, and returns the resulting keys.  The caller must free
  * them in any case; import->error says whether the replay failed. */
 struct replay *aof_read(struct import *import, uint64_t *out_stamp);

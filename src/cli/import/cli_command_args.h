@@ -4,7 +4,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "client/cli_resp.h"
 
 struct cli_command_args {
@@ -16,7 +15,8 @@ struct cli_command_args {
 
 /* Fills `words` with the arguments of a parsed RESP command.  Returns false unless `reply` is a
  * non-empty array of bulk strings. */
-MUST_USE bool cli_command_args_take(struct cli_command_args *words, const struct cli_reply *reply);
+[[nodiscard]] bool cli_command_args_take(struct cli_command_args *words,
+                                         const struct cli_reply *reply);
 void cli_command_args_free(struct cli_command_args *words);
 
 /* Returns true if `word` is in the space-separated list `names`, ignoring case. */

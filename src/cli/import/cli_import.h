@@ -61,17 +61,17 @@ void import_init(struct import *import, struct cli *cli, const struct cli_move_o
                  const char *what, const char *from);
 /* Checks that the cluster is as empty as the options require, and loads import->resume, which says
  * where to start.  `source` is a hash that identifies the source's data. */
-MUST_USE bool import_begin(struct import *import, uint64_t source);
+[[nodiscard]] bool import_begin(struct import *import, uint64_t source);
 static inline bool import_wants(const struct import *import, uint32_t database)
 {
     return cli_move_wants(&import->options->databases, database);
 }
 /* Queues one key for writing to the cluster.  `position` is its place in the source, as for
  * cli_load_write. */
-MUST_USE bool import_write(struct import *import, const struct rdb_record *record,
-                           uint64_t position);
-MUST_USE bool import_delete(struct import *import, uint32_t database, struct slice key);
-MUST_USE bool import_compare(struct import *import, const struct rdb_record *record);
+[[nodiscard]] bool import_write(struct import *import, const struct rdb_record *record,
+                                uint64_t position);
+[[nodiscard]] bool import_delete(struct import *import, uint32_t database, struct slice key);
+[[nodiscard]] bool import_compare(struct import *import, const struct rdb_record *record);
 /* import_save records the point from which an interrupted import resumes.  import_is_due returns
  * true if it was last called over a second ago. */
 void import_save(struct import *import, uint64_t part, uint64_t position);

@@ -47,14 +47,14 @@ static inline struct slice keys_next(struct slice *rest)
 
 /* Copies the current values of `keys` from source redis->at to the cluster, and deletes those that
  * the source no longer has. */
-MUST_USE bool redis_keys_mirror(struct redis *redis, uint32_t database, struct slice keys);
+[[nodiscard]] bool redis_keys_mirror(struct redis *redis, uint32_t database, struct slice keys);
 /* Copies all keys of these databases from all sources again, and deletes the imported
  * keys that they no longer have. */
-MUST_USE bool redis_mirror(struct redis *redis, const struct database_set *databases);
+[[nodiscard]] bool redis_mirror(struct redis *redis, const struct database_set *databases);
 /* These compare the given keys, or whole databases, with the cluster.  redis_keys_compare asks the
  * source that owns each key's slot, and may leave replies outstanding (cli_load_finish). */
-MUST_USE bool redis_keys_compare(struct redis *redis, uint32_t database, struct slice keys);
-MUST_USE bool redis_compare(struct redis *redis, const struct database_set *databases);
+[[nodiscard]] bool redis_keys_compare(struct redis *redis, uint32_t database, struct slice keys);
+[[nodiscard]] bool redis_compare(struct redis *redis, const struct database_set *databases);
 /* Returns true if a key that only the cluster has was not written by the import, and so does not
  * count as a difference. */
 bool redis_is_foreign(const struct redis *redis, uint32_t database, struct slice key);
@@ -68,13 +68,13 @@ bool follow_has_signal(int number);
 bool follow_is_interrupted(void);
 
 /* Opens a change feed on each source, so that changed keys are recorded from now on. */
-MUST_USE bool follow_begin(struct redis *redis);
+[[nodiscard]] bool follow_begin(struct redis *redis);
 /* Returns the file with the RDB snapshot that source redis->at sent when following began, or -1 if
  * there is none.  The caller closes it. */
 int follow_take_snapshot(struct redis *redis);
 /* Records the changes that the feeds have reported since the last call; it must be called often.
  * Returns false with import->error set on a failure or an early Ctrl-C. */
-MUST_USE bool follow_note(struct redis *redis);
+[[nodiscard]] bool follow_note(struct redis *redis);
 /* Returns true if source redis->at has reported a change of this key that has not been copied
  * yet. */
 bool follow_has_noted(const struct redis *redis, uint32_t database, struct slice key);
@@ -82,7 +82,7 @@ bool follow_has_noted(const struct redis *redis, uint32_t database, struct slice
  * that --follow can track streams and large keys. */
 void follow_copied(struct redis *redis, const struct rdb_record *record);
 /* Copies the sources' changes until Ctrl-C, and then copies the last remaining changes. */
-MUST_USE bool follow_run(struct redis *redis);
+[[nodiscard]] bool follow_run(struct redis *redis);
 /* Closes the change feeds.  Returns false if a source's notify-keyspace-events could not be
  * restored. */
-MUST_USE bool follow_end(struct redis *redis);
+[[nodiscard]] bool follow_end(struct redis *redis);

@@ -21,9 +21,9 @@ void replay_put(struct replay *replay, const struct rdb_record *record);
 void replay_select(struct replay *replay, uint32_t database);
 /* Runs one logged command, and may modify `argv`.  Returns false if the command cannot be
  * reproduced as in the source; *out_why is then the reason, valid until the next call. */
-MUST_USE bool replay_run(struct replay *replay, uint32_t argc, struct slice *argv,
-                         struct slice *out_why);
+[[nodiscard]] bool replay_run(struct replay *replay, uint32_t argc, struct slice *argv,
+                              struct slice *out_why);
 uint64_t replay_keys(const struct replay *replay);
 /* Calls `fn` for each key, in the same order every time.  A key's position is the number of keys
  * before it. */
-MUST_USE bool replay_walk(struct replay *replay, record_fn *fn, void *context);
+[[nodiscard]] bool replay_walk(struct replay *replay, record_fn *fn, void *context);

@@ -12,7 +12,6 @@
 #include "base/buffer.h"
 #include "base/compiler.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The state file has room for a witness key of this size. */

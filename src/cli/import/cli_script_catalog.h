@@ -32,7 +32,7 @@ void cli_catalog_remove(struct cli_catalog *catalog, struct slice name);
 
 /* Loads all libraries, scripts and indexes into the cluster, even if an earlier call has done so.
  * Returns false with the reason in load->error. */
-MUST_USE bool cli_catalog_write(struct cli_catalog *catalog, struct cli_load *load,
-                                const struct cli_move_options *options);
+[[nodiscard]] bool cli_catalog_write(struct cli_catalog *catalog, struct cli_load *load,
+                                     const struct cli_move_options *options);
 /* Prints the results of the last cli_catalog_write.  Returns true if everything was imported. */
 bool cli_catalog_say(const struct cli_catalog *catalog);

@@ -28,7 +28,7 @@ void cli_indexes_sort(struct buffer *list);
 bool cli_indexes_replay(struct buffer *list, uint32_t argc, const struct slice *argv);
 /* Adds the search indexes of a running source server to the definitions to be imported
  * (import->catalog).  Returns false with the reason in import->error. */
-MUST_USE bool cli_indexes_read(struct source *source);
+[[nodiscard]] bool cli_indexes_read(struct source *source);
 /* Creates all search indexes that `catalog` has collected from the source in the cluster, even if
  * an earlier call has done so. */
 void cli_indexes_write(struct cli_catalog *catalog, struct cli_load *load,

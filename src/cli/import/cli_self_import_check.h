@@ -15,4 +15,4 @@
 
 /* Returns true if no source is the target itself, and otherwise sets import->error.  It writes
  * nothing to either side. */
-MUST_USE bool sources_are_others(struct sources *sources, struct import *import);
+[[nodiscard]] bool sources_are_others(struct sources *sources, struct import *import);

@@ -95,22 +95,22 @@ void feed_distrust(struct feed *feed, const char *why);
 /* Connects to the source as a replica.  Once replica_is_streaming is true, every change after the
  * RDB snapshot will be reported.  If the server refuses PSYNC, feed->is_replica becomes false
  * before that. */
-MUST_USE bool replica_open(struct feed *feed);
+[[nodiscard]] bool replica_open(struct feed *feed);
 static inline bool replica_is_streaming(const struct feed *feed)
 {
     return feed->replica.state == REPLICA_STREAM;
 }
 /* Processes the replication data that has been received from the source. */
-MUST_USE bool replica_take(struct feed *feed);
+[[nodiscard]] bool replica_take(struct feed *feed);
 /* Sends REPLCONF ACK to the source.  It must be called several times a second. */
 void replica_tick(struct feed *feed);
 void replica_close(struct feed *feed);
 
-MUST_USE bool events_open(struct feed *feed);
+[[nodiscard]] bool events_open(struct feed *feed);
 void events_take(struct feed *feed);
-MUST_USE bool events_tick(struct feed *feed);
+[[nodiscard]] bool events_tick(struct feed *feed);
 /* Sends a marker request on the subscription.  Once feed->events.is_awaited is false again, all
  * earlier keyspace events have been processed. */
 void events_mark(struct feed *feed);
 /* Restores the source's original notify-keyspace-events. */
-MUST_USE bool events_close(struct feed *feed);
+[[nodiscard]] bool events_close(struct feed *feed);

@@ -33,7 +33,7 @@ enum {
 static void option_tell(struct feed *feed, const char *name, struct slice value)
 {
     const struct slice args[3] = { slice_from("REPLCONF"), slice_from(name), value };
-    (void)!cli_conn_command(&feed->conn, args, 3);
+    (void)cli_conn_command(&feed->conn, args, 3);
 }
 
 bool replica_open(struct feed *feed)

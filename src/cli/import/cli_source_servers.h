@@ -44,7 +44,7 @@ void source_conn_init(struct cli_conn *conn, const struct cli_move_options *opti
                       const struct client_node *node);
 /* Connects to the server at import->from or, for a Redis Cluster, to all its masters.  The caller
  * must call sources_free even after a failure. */
-MUST_USE bool sources_open(struct sources *sources, struct import *import);
+[[nodiscard]] bool sources_open(struct sources *sources, struct import *import);
 void sources_free(struct sources *sources);
 /* Returns a hash that stays the same as long as the sources are the same processes with the same
  * slots. */
@@ -54,7 +54,7 @@ uint64_t sources_stamp(const struct sources *sources);
  * false. */
 bool source_fail(struct source *source, struct slice why);
 /* Reconnects if the server has closed the connection, as a server with an idle `timeout` does. */
-MUST_USE bool source_ready(struct source *source);
+[[nodiscard]] bool source_ready(struct source *source);
 /* These send a command, given as space-separated text or as an array, and return the reply, which
  * may be an error.  They return NULL, with import->error set, if the connection fails. */
 const struct cli_reply *source_try(struct source *source, const char *words);
@@ -63,14 +63,14 @@ const struct cli_reply *source_try_args(struct source *source, const struct slic
 /* Sends a command to the source and returns its reply.  An error reply or a failed connection sets
  * import->error and returns NULL. */
 const struct cli_reply *source_ask(struct source *source, const struct slice *args, uint32_t count);
-MUST_USE bool source_select(struct source *source, uint32_t database);
+[[nodiscard]] bool source_select(struct source *source, uint32_t database);
 /* Tries to select a database on the source.  If the server lacks or forbids that database, it stays
  * unselected, which is not a failure. */
-MUST_USE bool source_try_select(struct source *source, uint32_t database);
+[[nodiscard]] bool source_try_select(struct source *source, uint32_t database);
 
 /* Refreshes source->info, and checks that the server's replies can still be trusted: for example,
  * that it has not restarted or lost its master. */
-MUST_USE bool source_check(struct source *source);
+[[nodiscard]] bool source_check(struct source *source);
 /* Returns a field of the server's latest INFO, or an empty slice if there is no such field. */
 struct slice source_field(const struct source *source, const char *name);
 /* Advances *database to the first database at or after it that has keys according to INFO.  Returns
@@ -81,4 +81,4 @@ uint64_t source_lasting_keys(const struct source *source, uint32_t database);
 /* Returns false if the key's slot belongs to another master of the source's Redis Cluster. */
 bool source_has_slot(const struct source *source, struct slice key);
 /* Adds the source's function libraries to those to be imported (import->catalog). */
-MUST_USE bool source_note_functions(struct source *source);
+[[nodiscard]] bool source_note_functions(struct source *source);

@@ -45,10 +45,10 @@ uint64_t comparison_backlog(const struct comparison *comparison);
 
 /* Compares the databases that need a full comparison, or else the changed keys that have stopped
  * changing. */
-MUST_USE bool comparison_step(struct comparison *comparison);
+[[nodiscard]] bool comparison_step(struct comparison *comparison);
 /* Compares all keys and databases that are known to have changed so far. */
-MUST_USE bool comparison_catch_up(struct comparison *comparison);
+[[nodiscard]] bool comparison_catch_up(struct comparison *comparison);
 /* Makes the final comparison, and leaves the result in import->load.  Since comparison_catch_up,
  * the caller must have checked the sources and passed their latest changes to
  * comparison_mark_changed. */
-MUST_USE bool comparison_finish(struct comparison *comparison);
+[[nodiscard]] bool comparison_finish(struct comparison *comparison);

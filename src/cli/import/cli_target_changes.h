@@ -30,5 +30,5 @@ void target_feed_take(struct target_feed *target);
 /* Waits until everything that the cluster has committed so far has been reported; a closed feed is
  * opened at the present.  Returns false if the feed has been interrupted, or with load->error
  * set. */
-MUST_USE bool target_feed_await(struct target_feed *target);
+[[nodiscard]] bool target_feed_await(struct target_feed *target);
 void target_feed_close(struct target_feed *target);

@@ -25,10 +25,10 @@ struct access {
 
 /* Reads notify-keyspace-events from the sources.  Call it only while --follow has not changed that
  * setting.  Returns false with the reason in import->error. */
-MUST_USE bool access_read_events(struct access *access, struct sources *sources);
+[[nodiscard]] bool access_read_events(struct access *access, struct sources *sources);
 /* Reports the users and settings that differ on the target, and copies them if `is_last` is set.
  * Returns false with the reason in import->error. */
-MUST_USE bool access_bring(struct access *access, struct sources *sources, bool is_last);
+[[nodiscard]] bool access_bring(struct access *access, struct sources *sources, bool is_last);
 /* Prints import->error as the reason why users and settings are not copied, and clears the
  * error. */
 void access_give_up(struct access *access, struct import *import);

@@ -8,7 +8,6 @@
 
 #include "client/cli_resp.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

@@ -63,45 +63,45 @@ void cli_apply_init(struct cli_apply *apply, struct cli_conn *target, struct buf
 void cli_apply_deinit(struct cli_apply *apply);
 
 /* Reads the standby's progress record into apply->record, with STANDBY STATUS. */
-MUST_USE bool cli_apply_status(struct cli_apply *apply);
+[[nodiscard]] bool cli_apply_status(struct cli_apply *apply);
 /* Fails if the standby has been promoted.  It is for times when no batch is in flight, whose reply
  * would reveal a promotion. */
-MUST_USE bool cli_apply_check(struct cli_apply *apply);
+[[nodiscard]] bool cli_apply_check(struct cli_apply *apply);
 /* Makes the target a standby unless it already is one, and fences out its previous applier.
  * cli_apply_status must be called first. */
-MUST_USE bool cli_apply_claim(struct cli_apply *apply, bool is_move);
-MUST_USE bool cli_apply_promote(struct cli_apply *apply, bool is_forced);
+[[nodiscard]] bool cli_apply_claim(struct cli_apply *apply, bool is_move);
+[[nodiscard]] bool cli_apply_promote(struct cli_apply *apply, bool is_forced);
 /* Makes sure that the standby's key versions stay above `version`, a key version of the source. */
-MUST_USE bool cli_apply_raise(struct cli_apply *apply, uint64_t version);
+[[nodiscard]] bool cli_apply_raise(struct cli_apply *apply, uint64_t version);
 /* Recovers from an OOM error by switching to one commit per batch, since a full standby refuses a
  * whole batch even if its first commits would free memory.  If it returns true, the error is
  * cleared, and the caller must resend the commits after apply->record. */
-MUST_USE bool cli_apply_retry_singly(struct cli_apply *apply);
+[[nodiscard]] bool cli_apply_retry_singly(struct cli_apply *apply);
 /* Call this after a failure.  Returns true if the standby has lost batches, or this applier's
  * registration as its only writer.  The error is then cleared, apply->record shows what has
  * survived, and the caller must call cli_apply_rewind. */
-MUST_USE bool cli_apply_find_loss(struct cli_apply *apply);
+[[nodiscard]] bool cli_apply_find_loss(struct cli_apply *apply);
 /* Registers this applier again as the standby's only writer, after the standby has lost data.  The
  * caller must resend the commits after the progress record apply->record, or make a new full copy
  * if that says "loading" or has lost its position. */
-MUST_USE bool cli_apply_rewind(struct cli_apply *apply);
+[[nodiscard]] bool cli_apply_rewind(struct cli_apply *apply);
 /* Returns true if this or an earlier applier has found that no single stream position matches all
  * of the standby's keys. */
 bool cli_apply_has_lost_position(const struct cli_apply *apply);
 
 /* Adds a command of the initial full copy to the batch.  The batch may end after any such
  * command. */
-MUST_USE bool cli_apply_command(struct cli_apply *apply, uint32_t database,
-                                const struct slice *words, uint32_t count);
+[[nodiscard]] bool cli_apply_command(struct cli_apply *apply, uint32_t database,
+                                     const struct slice *words, uint32_t count);
 /* Adds a command of the initial full copy that is already encoded in RESP and has `count`
  * arguments. */
-MUST_USE bool cli_apply_request(struct cli_apply *apply, uint32_t database, struct slice request,
-                                uint32_t count);
+[[nodiscard]] bool cli_apply_request(struct cli_apply *apply, uint32_t database,
+                                     struct slice request, uint32_t count);
 /* Adds the source's next commit or heartbeat, which follows the position in apply->record, to the
  * batch.  A commit is kept in one batch if it fits. */
-MUST_USE bool cli_apply_commit(struct cli_apply *apply, const struct minidb_commit *commit);
+[[nodiscard]] bool cli_apply_commit(struct cli_apply *apply, const struct minidb_commit *commit);
 /* Waits for the batch in flight, and then sends the current batch, even if it only updates the
  * progress record. */
-MUST_USE bool cli_apply_send(struct cli_apply *apply);
+[[nodiscard]] bool cli_apply_send(struct cli_apply *apply);
 /* Waits for the standby's reply to the batch in flight, if there is one. */
-MUST_USE bool cli_apply_wait(struct cli_apply *apply);
+[[nodiscard]] bool cli_apply_wait(struct cli_apply *apply);

@@ -12,10 +12,10 @@
 
 /* Returns true if the standby may take a full copy from the cluster that sent the position
  * `offered`.  Otherwise it sets import->error. */
-MUST_USE bool cli_full_copy_admits(struct import *import, const struct cli_apply *apply,
-                                   struct position offered);
+[[nodiscard]] bool cli_full_copy_admits(struct import *import, const struct cli_apply *apply,
+                                        struct position offered);
 /* Replaces the standby's keys and function libraries with the source's, and leaves it consistent.
  * `feed` is only held open so that the source keeps its recent changes; its commits are discarded.
  * Returns false with import->error set. */
-MUST_USE bool cli_full_copy_run(struct import *import, struct cli_retry_client *source,
-                                struct minidb_feed *feed, struct cli_apply *apply);
+[[nodiscard]] bool cli_full_copy_run(struct import *import, struct cli_retry_client *source,
+                                     struct minidb_feed *feed, struct cli_apply *apply);

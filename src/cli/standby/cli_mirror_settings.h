@@ -38,11 +38,11 @@ void cli_mirror_init(struct cli_mirror *mirror, const struct cli_conn *source,
 void cli_mirror_deinit(struct cli_mirror *mirror);
 /* Reads the source's settings and ACL users, and starts copying them to the standby.  The source's
  * identity must have been verified (cli_source_guard.h). */
-MUST_USE bool cli_mirror_begin(struct cli_mirror *mirror, struct cli_retry_client *source);
+[[nodiscard]] bool cli_mirror_begin(struct cli_mirror *mirror, struct cli_retry_client *source);
 /* Polls the source's settings and users and updates the standby's, after a fresh heartbeat from the
  * source's `node`.  The standby must have just accepted a batch of changes from this process, which
  * shows that it is not promoted, and no other batch may be in flight. */
-MUST_USE bool cli_mirror_beat(struct cli_mirror *mirror, const struct client_node *node);
+[[nodiscard]] bool cli_mirror_beat(struct cli_mirror *mirror, const struct client_node *node);
 /* Makes the next cli_mirror_beat compare all settings and users again, because the standby may have
  * lost what was written. */
 void cli_mirror_forget_target(struct cli_mirror *mirror);

@@ -32,10 +32,11 @@ struct cli_service {
 
 /* Connects `target`, and finds a reachable node of the source.  On failure it prints the reason and
  * returns false. */
-MUST_USE bool cli_service_start(struct cli_service *service, struct cli_conn *target,
-                                const struct cli_move_options *options, const char *from);
+[[nodiscard]] bool cli_service_start(struct cli_service *service, struct cli_conn *target,
+                                     const struct cli_move_options *options, const char *from);
 /* Records in the state directory that the target has become a standby. */
-MUST_USE bool cli_service_note_standby(const struct cli_service *service, struct buffer *error);
+[[nodiscard]] bool cli_service_note_standby(const struct cli_service *service,
+                                            struct buffer *error);
 /* Returns true if the target may be made a new standby.  Returns false with an error if the state
  * directory shows that it has been a standby before. */
-MUST_USE bool cli_service_may_begin(struct cli_service *service, struct buffer *error);
+[[nodiscard]] bool cli_service_may_begin(struct cli_service *service, struct buffer *error);

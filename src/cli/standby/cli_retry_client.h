@@ -37,7 +37,8 @@ const struct cli_reply *cli_retry_client_ask_args(struct cli_retry_client *peer,
 const struct cli_reply *cli_retry_client_ask(struct cli_retry_client *peer, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 /* Returns true if `reply` is neither NULL nor an error.  Otherwise peer->error has the reason. */
-MUST_USE bool cli_retry_client_check(struct cli_retry_client *peer, const struct cli_reply *reply);
+[[nodiscard]] bool cli_retry_client_check(struct cli_retry_client *peer,
+                                          const struct cli_reply *reply);
 
 /* Returns the integer field `name` of a reply that is a map, or 0 if the field is missing. */
 uint64_t cli_field_number(const struct cli_reply *reply, const char *name);

@@ -4,6 +4,7 @@
  * The nodes inject the faults themselves (FAULT), for a given duration, so nothing has to be undone
  * even if this program is killed.  There is one fault at a time, with a pause after each.
  */
+#include "base/compiler.h"
 #include "cli/verify/verify.h"
 
 #include <stdio.h>

@@ -13,7 +13,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/slice.h"
 #include "cluster/raft/quorum.h"
 
@@ -28,9 +27,9 @@ enum { RAFT_CONFIG_BYTES_MAX = 2 + RAFT_PEERS_MAX * 17 };
 
 /* `current` must not be joint; `wanted` has voters and learners only.  A node may not change its
  * incarnation: the old member leaves first, the new one joins later. */
-MUST_USE enum confchange_outcome confchange_next(const struct raft_config *current,
-                                                 const struct raft_config *wanted,
-                                                 struct raft_config *out_next);
+[[nodiscard]] enum confchange_outcome confchange_next(const struct raft_config *current,
+                                                      const struct raft_config *wanted,
+                                                      struct raft_config *out_next);
 /* The configuration after a joint one. */
 void confchange_leave(const struct raft_config *joint, struct raft_config *out_next);
 
@@ -38,12 +37,12 @@ void confchange_leave(const struct raft_config *joint, struct raft_config *out_n
 bool raft_config_is_valid(const struct raft_config *config);
 bool raft_config_equal(const struct raft_config *a, const struct raft_config *b);
 /* Adds a member in its place; false when it is there already or the list is full. */
-MUST_USE bool raft_config_add(struct raft_config *config, uint64_t node, uint64_t incarnation,
-                              unsigned roles);
+[[nodiscard]] bool raft_config_add(struct raft_config *config, uint64_t node, uint64_t incarnation,
+                                   unsigned roles);
 
 /* The body of a CONFIG entry: u8 format (1), u8 count, count x (u64 node, u64 incarnation,
  * u8 roles).  Returns the size, at most RAFT_CONFIG_BYTES_MAX. */
 size_t raft_config_encode(const struct raft_config *config, char *to);
 size_t raft_config_encoded_size(const struct raft_config *config);
 /* Untrusted bytes; false when they are no valid configuration. */
-MUST_USE bool raft_config_decode(struct slice bytes, struct raft_config *out_config);
+[[nodiscard]] bool raft_config_decode(struct slice bytes, struct raft_config *out_config);

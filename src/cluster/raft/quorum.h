@@ -14,7 +14,6 @@
 
 #include "base/limits.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum raft_member_role {

@@ -18,9 +18,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
-
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -48,7 +45,7 @@ struct raft_log {
 void raft_log_init(struct raft_log *log, void *slots, uint32_t capacity, uint64_t base_index,
                    uint64_t base_term);
 /* Moves to other memory (larger or smaller); capacity >= last - base.  Returns the old memory. */
-MUST_USE void *raft_log_move(struct raft_log *log, void *slots, uint32_t capacity);
+[[nodiscard]] void *raft_log_move(struct raft_log *log, void *slots, uint32_t capacity);
 
 /* There must be room. */
 void raft_log_append(struct raft_log *log, uint64_t term, unsigned kind, uint32_t size);
@@ -62,8 +59,8 @@ void raft_log_reset(struct raft_log *log, uint64_t index, uint64_t term);
 void raft_log_clear(struct raft_log *log);
 
 /* The term of an entry or of the base.  `out_term` is written only when it is found. */
-MUST_USE enum raft_log_lookup raft_log_term(const struct raft_log *log, uint64_t index,
-                                            uint64_t *out_term);
+[[nodiscard]] enum raft_log_lookup raft_log_term(const struct raft_log *log, uint64_t index,
+                                                 uint64_t *out_term);
 /* True when the log holds (or was compacted exactly at) an entry of this index and term. */
 bool raft_log_matches(const struct raft_log *log, uint64_t index, uint64_t term);
 /* base < index <= last. */

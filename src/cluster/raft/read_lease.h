@@ -6,7 +6,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* What a leader knows of one follower's lease.  Times are of the leader's clock. */

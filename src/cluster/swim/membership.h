@@ -39,8 +39,6 @@
 #include "base/compiler.h"
 #include "cluster/swim/membership_wire.h"
 
-#include <stdbool.h>
-
 struct membership; /* membership_sizeof() bytes, the caller's */
 
 enum { MEMBERSHIP_BOOT_SHIFT = 24 }; /* incarnation = boot << 24, plus one for each refutation */

@@ -181,7 +181,7 @@ static void relay_end(struct membership *m, struct membership_relay *relay,
     const struct membership_peer *origin = membership_peer_find(m, relay->origin);
     if (origin != NULL) {
         membership_send(m, origin,
-                        (struct membership_head){ .kind = (uint8_t)kind,
+                        (struct membership_head){ .kind = kind,
                                                   .to_boot = origin->boot,
                                                   .about = relay->about,
                                                   .token = relay->origin_token },

@@ -73,7 +73,7 @@ static bool fill_state(struct membership *m, struct filling *filling, uint32_t a
         .kind = MEMBERSHIP_ITEM_STATE,
         .number = peer->number,
         .identity = peer->identity,
-        .state = (uint8_t)peer->state,
+        .state = peer->state,
         .incarnation = peer->incarnation,
         .accusers_count = peer->accusers_count,
     };

@@ -23,7 +23,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/limits.h"
 #include "base/slice.h"
 
@@ -32,9 +31,14 @@
 enum { MEMBERSHIP_HEAD_BYTES = 96 };
 
 /* In the order in which they win at the same incarnation. */
-enum membership_state { MEMBERSHIP_ALIVE, MEMBERSHIP_SUSPECT, MEMBERSHIP_DEAD, MEMBERSHIP_LEFT };
+enum membership_state : uint8_t {
+    MEMBERSHIP_ALIVE,
+    MEMBERSHIP_SUSPECT,
+    MEMBERSHIP_DEAD,
+    MEMBERSHIP_LEFT
+};
 
-enum membership_kind {
+enum membership_kind : uint8_t {
     MEMBERSHIP_PING = 1, /* answer with ACK */
     MEMBERSHIP_ACK,      /* here I am; or, with `about`: there it is */
     MEMBERSHIP_ASK,      /* ping `about` for me */
@@ -45,9 +49,9 @@ enum membership_kind {
 enum { MEMBERSHIP_FLAG_SYNC = 1 }; /* a page of all that the sender knows; answer likewise */
 
 struct membership_head {
-    uint8_t kind;  /* enum membership_kind */
-    uint8_t flags; /* MEMBERSHIP_FLAG_... */
-    uint8_t state; /* of the sender: ALIVE or LEFT */
+    enum membership_kind kind;
+    uint8_t flags;               /* MEMBERSHIP_FLAG_... */
+    enum membership_state state; /* of the sender: ALIVE or LEFT */
     uint64_t cluster;
     uint64_t from, from_identity, from_boot;
     uint64_t to, to_identity, to_boot;
@@ -67,13 +71,13 @@ struct membership_advice {
     uint64_t memory_bytes; /* of its data */
 };
 
-enum membership_item_kind { MEMBERSHIP_ITEM_STATE = 1, MEMBERSHIP_ITEM_ADVICE };
+enum membership_item_kind : uint8_t { MEMBERSHIP_ITEM_STATE = 1, MEMBERSHIP_ITEM_ADVICE };
 
 struct membership_item {
-    uint8_t kind; /* enum membership_item_kind */
+    enum membership_item_kind kind;
     uint64_t number, identity;
     /* STATE */
-    uint8_t state; /* enum membership_state */
+    enum membership_state state;
     uint64_t incarnation;
     uint32_t accusers_count; /* SUSPECT only */
     uint64_t accusers[MEMBERSHIP_ACCUSERS_MAX];
@@ -89,9 +93,9 @@ char *membership_item_write(const struct membership_item *item, char *out);
 
 /* Looks at a whole packet; false when it is none.  `out_items`: to be taken apart by
  * membership_item_next, which cannot fail then. */
-MUST_USE bool membership_packet_read(struct slice packet, struct membership_head *out_head,
-                                     struct slice *out_items);
+[[nodiscard]] bool membership_packet_read(struct slice packet, struct membership_head *out_head,
+                                          struct slice *out_items);
 /* Whose packet it is, if it is one; else 0, or any number. */
 uint64_t membership_packet_from(struct slice packet);
 /* Takes an item off the front; false at the end. */
-MUST_USE bool membership_item_next(struct slice *items, struct membership_item *out_item);
+[[nodiscard]] bool membership_item_next(struct slice *items, struct membership_item *out_item);

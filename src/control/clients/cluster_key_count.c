@@ -18,7 +18,7 @@
 #include "replication/consensus.h"
 
 enum { ROUND_BYTES = 8, PARTITION_BYTES = 4, DATABASE_BYTES = 24 };
-_Static_assert(DATABASES_MIN <= 16, "a u16 has a bit for each low database");
+static_assert(DATABASES_MIN <= 16, "a u16 has a bit for each low database");
 
 /* The key counts that the leader of a partition has reported. */
 struct count {
@@ -36,7 +36,7 @@ struct census {
     struct node_set unasked, awaited;
     uint32_t partitions;
     /* The reported key counts, indexed by partition. */
-    struct count counts[];
+    struct count counts[] COUNTED_BY(partitions);
 };
 
 void census_free(struct census *census)

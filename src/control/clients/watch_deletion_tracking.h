@@ -10,8 +10,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 struct cluster;
 struct peer_event;
 

@@ -15,7 +15,6 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 #include "sharding/node_capacity_check.h"
 
 /* Reported sizes are capped at this value, so that no sum of them overflows. */
@@ -57,8 +56,8 @@ struct group_sizes {
 
 void footprint_report_write(const struct footprint_report *report, struct buffer *out);
 /* Decodes a capacity report from untrusted bytes.  Returns false if they are malformed. */
-MUST_USE bool footprint_report_read(struct slice bytes, uint32_t partitions,
-                                    struct footprint_report *out);
+[[nodiscard]] bool footprint_report_read(struct slice bytes, uint32_t partitions,
+                                         struct footprint_report *out);
 
 void footprint_verdict_write(uint32_t group, bool takes, struct buffer *verdicts);
 enum intake_verdict footprint_verdict_find(struct slice verdicts, uint32_t group);
@@ -69,6 +68,6 @@ void footprint_sizes_begin(uint32_t group, uint64_t term, struct buffer *sizes);
 void footprint_size_write(uint64_t data_bytes, struct buffer *sizes);
 /* Decodes the first group of `sizes` and advances past it.  Returns false at the end, or if the
  * rest is malformed. */
-MUST_USE bool footprint_sizes_next(struct slice *sizes, uint32_t partitions,
-                                   struct group_sizes *out);
+[[nodiscard]] bool footprint_sizes_next(struct slice *sizes, uint32_t partitions,
+                                        struct group_sizes *out);
 uint64_t footprint_size_at(const struct group_sizes *sizes, uint32_t at);

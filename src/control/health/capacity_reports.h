@@ -41,7 +41,7 @@ bool footprints_on_peer_event(struct cluster *cluster, const struct peer_event *
  * valid until the next tick. */
 struct slice footprints_own(const struct cluster *cluster);
 /* Stores the capacity report of node `from`.  Returns false if the bytes are malformed. */
-MUST_USE bool footprints_take(struct cluster *cluster, uint64_t from, struct slice bytes);
+[[nodiscard]] bool footprints_take(struct cluster *cluster, uint64_t from, struct slice bytes);
 
 /* Returns the latest capacity report of a member, which may be this node, or NULL if it has sent
  * none. */

@@ -230,7 +230,7 @@ void gossip_log_state(const struct cluster *cluster, uint64_t number, enum node_
 
 static void event_take(struct cluster *cluster, const struct membership_event *event)
 {
-    _Static_assert((int)NODE_LEFT == (int)MEMBERSHIP_LEFT, "both have the same order");
+    static_assert((int)NODE_LEFT == (int)MEMBERSHIP_LEFT, "both have the same order");
     reports_hurry(cluster->reports);
     if (!members_are_many(&cluster->members) || event->number == cluster->consensus->options.node) {
         gossip_log_state(cluster, event->number, (enum node_state)event->to, event->incarnation);

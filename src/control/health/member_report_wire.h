@@ -16,7 +16,6 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 #include "cluster/swim/membership_wire.h"
 
 enum { REPORT_VERDICT_BYTES = 25, REPORT_VERSION_BYTES_MAX = 31 };
@@ -43,9 +42,9 @@ struct report_verdict {
 
 void report_write(const struct report *report, struct buffer *out);
 /* Decodes a member's status report from untrusted bytes.  Returns false if they are malformed. */
-MUST_USE bool report_read(struct slice bytes, struct report *out);
+[[nodiscard]] bool report_read(struct slice bytes, struct report *out);
 
 void report_verdict_write(const struct report_verdict *verdict, struct buffer *out);
 /* Decodes the first liveness verdict of `verdicts` and advances past it.  Returns false at the
  * end. */
-MUST_USE bool report_verdict_next(struct slice *verdicts, struct report_verdict *out);
+[[nodiscard]] bool report_verdict_next(struct slice *verdicts, struct report_verdict *out);

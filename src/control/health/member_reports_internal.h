@@ -46,7 +46,7 @@ struct reports {
 
 /* Decodes the report of the member at index `place`.  Returns false if there is none, or if it came
  * from another incarnation of the member. */
-MUST_USE bool reports_read(const struct reports *reports, uint32_t place, struct report *out);
+[[nodiscard]] bool reports_read(const struct reports *reports, uint32_t place, struct report *out);
 void reports_tally(struct cluster *cluster);
 /* Marks as suspect the neighbours whose links have fallen silent. */
 void reports_listen(struct cluster *cluster);

@@ -14,12 +14,10 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/slice.h"
 #include "control/health/disk_full_stall_detector.h"
 #include "control/health/replica_alerts_wire.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct cluster;
@@ -44,7 +42,7 @@ bool trouble_on_frame(struct cluster *cluster, const struct peer_event *event);
 /* The first function returns this node's encoded health report, which the module owns.  The second
  * stores another node's report, and returns false if it is malformed. */
 struct slice trouble_own(const struct cluster *cluster);
-MUST_USE bool trouble_take(struct cluster *cluster, uint64_t from, struct slice bytes);
+[[nodiscard]] bool trouble_take(struct cluster *cluster, uint64_t from, struct slice bytes);
 
 /* Sums up what all leaders report about the node's replicas.  A replica is stuck if it has made no
  * progress for ten seconds although its leader has more entries. */

@@ -12,7 +12,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/slice.h"
 #include "control/health/disk_full_stall_detector.h"
 #include "meta/members.h"
@@ -51,4 +50,4 @@ struct trouble_word {
 /* Encodes a health report into `to`.  Returns its size, which is at most TROUBLE_BYTES_MAX. */
 size_t trouble_word_write(const struct trouble_word *word, char *to);
 /* Decodes a health report from untrusted bytes.  Returns false if they are malformed. */
-MUST_USE bool trouble_word_read(struct slice body, struct trouble_word *out);
+[[nodiscard]] bool trouble_word_read(struct slice body, struct trouble_word *out);

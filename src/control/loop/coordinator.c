@@ -37,7 +37,7 @@ enum {
     FORMING_SAFE_MS = 600000, /* the same where the third one is missing */
 };
 
-_Static_assert((int)MEMBERS_GONE_MAX <= (int)PEER_REMOVED_MAX, "all are told");
+static_assert((int)MEMBERS_GONE_MAX <= (int)PEER_REMOVED_MAX, "all are told");
 
 struct coordinator {
     /* No replica is suspect, and the meta file has been told. */

@@ -14,7 +14,7 @@ struct replica_log;
 
 /* Opens the cluster port.  `cluster->peers` stays NULL if a standalone node runs without that
  * port. */
-MUST_USE int cluster_listen(struct cluster *cluster, char *error, size_t error_size);
+[[nodiscard]] int cluster_listen(struct cluster *cluster, char *error, size_t error_size);
 void cluster_close_port(struct cluster *cluster);
 /* Applies a change of the cluster-secret option, or of the second secret that is also accepted. */
 void cluster_change_secret(struct cluster *cluster);
@@ -22,7 +22,7 @@ void cluster_change_secret(struct cluster *cluster);
 /* Makes a standalone node the first member of a new cluster.  It needs a data directory and
  * !dispatch_is_busy.  Returns -errno if the disk failed; the node then stays standalone, or exits
  * if the meta file may have changed. */
-MUST_USE int cluster_begin(struct cluster *cluster);
+[[nodiscard]] int cluster_begin(struct cluster *cluster);
 /* Starts Raft and the other modules of a member, from the `count` replica logs that recovery found
  * or that a standalone node had. */
 void cluster_start(struct cluster *cluster, const struct layout *layout,

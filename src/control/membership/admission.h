@@ -18,9 +18,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
-
-#include <stdbool.h>
 #include <stdint.h>
 
 struct admission;
@@ -35,5 +32,5 @@ void admission_on_event(struct cluster *cluster, const struct peer_event *event)
 /* Advances the join requests below index `*at`, which starts as UINT32_MAX.  Returns true if it has
  * stopped at a request that needs a cluster to be founded.  The caller then passes the result of
  * cluster_begin to admission_founded, and calls again. */
-MUST_USE bool admission_step(struct cluster *cluster, uint32_t *at);
+[[nodiscard]] bool admission_step(struct cluster *cluster, uint32_t *at);
 void admission_founded(struct cluster *cluster, uint32_t at, int status);

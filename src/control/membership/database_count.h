@@ -11,8 +11,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
-
 #include <stdint.h>
 
 struct cluster;
@@ -25,4 +23,4 @@ uint32_t database_count_due(const struct cluster *cluster);
 void database_count_take_option(struct cluster *cluster);
 /* Raises the count of a standalone node.  Returns 0, or a negative errno if the meta file cannot be
  * written. */
-MUST_USE int database_count_raise_alone(struct cluster *cluster, uint32_t count);
+[[nodiscard]] int database_count_raise_alone(struct cluster *cluster, uint32_t count);

@@ -22,19 +22,19 @@ struct join_welcome;
 
 /* Checks at startup whether the data directory is a copy.  Returns a negative value, with the
  * reason in `error`, if the node must not start. */
-MUST_USE int cluster_look_at_copy(struct cluster *cluster, char *error, size_t error_size);
+[[nodiscard]] int cluster_look_at_copy(struct cluster *cluster, char *error, size_t error_size);
 /* Checks the membership epoch in another member's HELLO, which may show that this node's data is
  * outdated. */
 void cluster_look_at_epoch(struct cluster *cluster, uint64_t epoch);
 /* Handles this node's readmission under a new incarnation.  Its own list of members may be stale,
  * so it adopts the list in `welcome` and restarts.  Returns a negative value if the disk failed. */
-MUST_USE int cluster_admitted(struct cluster *cluster, const struct join_welcome *welcome);
+[[nodiscard]] int cluster_admitted(struct cluster *cluster, const struct join_welcome *welcome);
 /* Decides whether this start carries out --force-new-cluster, and sets `cluster->refounds`
  * accordingly. */
 void cluster_look_at_force(struct cluster *cluster);
 /* Makes this node, with all its data, a new cluster of its own, by a single write of the meta file.
  * Returns a negative value if the disk failed. */
-MUST_USE int cluster_refound(struct cluster *cluster);
+[[nodiscard]] int cluster_refound(struct cluster *cluster);
 /* Acts on another node's verdict about this node, for example that its log was rolled back or that
  * another process is running with its identity. */
 void cluster_hear_verdict(struct cluster *cluster);

@@ -13,7 +13,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/key_colocation_rules.h"
 #include "meta/members.h"
 
@@ -59,6 +58,6 @@ struct join_welcome {
 /* These functions encode and decode the request to join and its WELCOME.  The decoders accept
  * untrusted bytes, and return false if they are malformed. */
 void join_ask_encode(const struct join_question *question, struct buffer *out);
-MUST_USE bool join_ask_decode(struct slice body, struct join_question *out_question);
+[[nodiscard]] bool join_ask_decode(struct slice body, struct join_question *out_question);
 void join_welcome_encode(const struct join_welcome *welcome, struct buffer *out);
-MUST_USE bool join_welcome_decode(struct slice body, struct join_welcome *out_welcome);
+[[nodiscard]] bool join_welcome_decode(struct slice body, struct join_welcome *out_welcome);

@@ -51,6 +51,6 @@ void joiner_on_event(struct cluster *cluster, const struct peer_event *event);
 /* These two functions are the whole event loop of a node that has not joined yet.  joiner_run_once
  * returns 0 if the node is to stop, and otherwise 1. */
 void joiner_on_io_event(struct cluster *cluster, const struct io_event *event);
-MUST_USE int joiner_run_once(struct cluster *cluster);
+[[nodiscard]] int joiner_run_once(struct cluster *cluster);
 /* Returns the WELCOME message that admitted this node, or NULL if none has arrived yet. */
 const struct join_welcome *joiner_welcome(const struct joiner *joiner);

@@ -15,4 +15,4 @@ void roster_step(struct cluster *cluster);
 void roster_change_encode(const struct roster_change *change, struct buffer *out);
 /* Proposes a membership change to the meta group.  Returns false if the group accepts no entry
  * now. */
-MUST_USE bool roster_propose(struct cluster *cluster, const struct roster_change *change);
+[[nodiscard]] bool roster_propose(struct cluster *cluster, const struct roster_change *change);

@@ -14,7 +14,6 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 
 #include <stdint.h>
 
@@ -55,7 +54,7 @@ enum upgrade_readiness upgrade_readiness(const struct cluster *cluster, struct b
 enum upgrade_outcome { UPGRADE_PROPOSED, UPGRADE_NOT_NOW, UPGRADE_DONE, UPGRADE_UNWRITTEN };
 /* Proposes the newest cluster version.  Call it only on the meta group's leader, once
  * upgrade_readiness returns UPGRADE_READY. */
-MUST_USE enum upgrade_outcome upgrade_propose(struct cluster *cluster);
+[[nodiscard]] enum upgrade_outcome upgrade_propose(struct cluster *cluster);
 /* Returns true if the meta group's leader may admit a node that supports cluster versions only up
  * to `version_max`. */
 bool upgrade_admits(const struct cluster *cluster, uint32_t version_max);

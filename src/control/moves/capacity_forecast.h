@@ -11,12 +11,11 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 
 struct cluster;
 
 /* Returns whether the data would fit on all nodes after `change`, the body of a meta group entry.
  * If not, appends the shortfalls to `why`.  With `may_evict` a cache may evict keys to make
  * room. */
-MUST_USE bool forecast_fits(struct cluster *cluster, struct slice change, bool may_evict,
-                            struct buffer *why);
+[[nodiscard]] bool forecast_fits(struct cluster *cluster, struct slice change, bool may_evict,
+                                 struct buffer *why);

@@ -24,8 +24,6 @@
 #include "io/io.h"
 #include "storage/data_dir_quarantine.h"
 
-#include <stdbool.h>
-
 struct cluster;
 struct data_copy;
 

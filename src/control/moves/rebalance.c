@@ -29,7 +29,7 @@ enum {
     COMPARE_STEPS_MAX = 40, /* ten seconds */
 };
 
-_Static_assert(MIGRATION_PHASES << PHASE_SHIFT <= UINT8_MAX, "a phase fits into a hint");
+static_assert(MIGRATION_PHASES << PHASE_SHIFT <= UINT8_MAX, "a phase fits into a hint");
 
 /* The target was the configuration itself when it was computed from these.  A leader's log is not
  * cut back, so within its term an index names one configuration. */

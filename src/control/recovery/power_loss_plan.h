@@ -50,7 +50,7 @@ struct power_report {
 void power_report_write(const struct power_report *report, struct buffer *out);
 /* Decodes a node's report on its logs from untrusted bytes.  Returns false if they are
  * malformed. */
-MUST_USE bool power_report_read(struct slice bytes, struct power_report *out);
+[[nodiscard]] bool power_report_read(struct slice bytes, struct power_report *out);
 
 struct power_plan {
     enum power_obstacle obstacle;

@@ -23,7 +23,6 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 #include "base/node_set.h"
 
 struct cluster;
@@ -54,8 +53,8 @@ void quorum_loss_free(struct quorum_loss *loss);
 
 /* Starts CLUSTER RECOVER for the members in `named`, given by index in the list of members.
  * Returns false, with the reason in `error`, if it cannot start. */
-MUST_USE bool quorum_loss_begin(struct cluster *cluster, const struct node_set *named,
-                                struct buffer *error);
+[[nodiscard]] bool quorum_loss_begin(struct cluster *cluster, const struct node_set *named,
+                                     struct buffer *error);
 bool quorum_loss_is_over(const struct cluster *cluster);
 /* Writes the reply to CLUSTER RECOVER.  Call it once quorum_loss_is_over returns true. */
 void quorum_loss_answer(const struct cluster *cluster, struct reply *reply);

@@ -7,7 +7,6 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 #include "cluster/raft/quorum.h"
 
 /* The Raft state of a replica, either as its node reports it or as the recovery orders it to
@@ -31,7 +30,7 @@ struct loss_replica {
 void loss_replica_write(const struct loss_replica *replica, struct buffer *out);
 /* Decodes one replica's state from the start of the untrusted `bytes`, and advances past it.
  * Returns false if it is malformed. */
-MUST_USE bool loss_replica_read(struct slice *bytes, struct loss_replica *out);
+[[nodiscard]] bool loss_replica_read(struct slice *bytes, struct loss_replica *out);
 
 struct loss_survivor {
     uint64_t node, incarnation;

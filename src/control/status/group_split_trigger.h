@@ -17,7 +17,6 @@
 #include "base/limits.h"
 #include "request/front/cross_group_request_sampler.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct cluster;

@@ -11,7 +11,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A ready node stays ready for the length of an election plus this time while it is unsure whether

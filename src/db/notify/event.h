@@ -73,7 +73,7 @@ void event_append(struct buffer *events, const struct event *event);
 void event_borrow(struct event *event, struct spool *spool);
 /* Decodes the first event of the untrusted bytes `events`, and advances past it.  Returns false if
  * there is none, or if it is malformed. */
-MUST_USE bool event_next(struct slice *events, struct event *out);
+[[nodiscard]] bool event_next(struct slice *events, struct event *out);
 void event_append_writer(struct buffer *events, struct writer writer);
 /* Returns which requests made the following changes (for NOLOOP), if the untrusted bytes `events`
  * begin with an EVENT_WRITER, and otherwise zeros. */

@@ -34,13 +34,13 @@ void unapplied_set_applied(struct unapplied *table, uint64_t position);
 
 /* Records that the log entry at `position` writes the key, with a result that is unknown until it
  * is applied.  Returns false if the table of unapplied writes is full and has to be cleared. */
-MUST_USE bool unapplied_add_unknown(struct unapplied *table, uint64_t hash, uint64_t position);
+[[nodiscard]] bool unapplied_add_unknown(struct unapplied *table, uint64_t hash, uint64_t position);
 /* Takes over the values that a request has written, once its write set (`effects`) is encoded and
  * logged at `position`.  `version_of` gives their version in each partition.  Returns false if they
  * cannot be kept; `table` then has to be cleared. */
-MUST_USE bool unapplied_add_effects(struct unapplied *table, struct effects *effects,
-                                    uint64_t position, effects_version_fn *version_of,
-                                    const void *context);
+[[nodiscard]] bool unapplied_add_effects(struct unapplied *table, struct effects *effects,
+                                         uint64_t position, effects_version_fn *version_of,
+                                         const void *context);
 /* Returns true if unapplied_add_effects can keep a request's written values: its write set is small
  * enough, and changes only individual keys. */
 bool unapplied_may_take(const struct effects *effects);

@@ -21,9 +21,9 @@ void io_names_free(struct io_names *names);
 /* Resolves `host` without blocking, and rotates through its addresses if it has several.  Returns
  * -EAGAIN while the lookup runs (ask again shortly), -ENXIO for an unknown name and -EINVAL for an
  * invalid one. */
-MUST_USE int io_names_find(struct io_names *names, const char *host, uint16_t port,
-                           struct io_address *out_address);
+[[nodiscard]] int io_names_find(struct io_names *names, const char *host, uint16_t port,
+                                struct io_address *out_address);
 /* Resolves a name of this machine to its first address.  Blocks until the name has been resolved
  * once, and uses that answer from then on. */
-MUST_USE int io_names_own(struct io_names *names, const char *host, uint16_t port,
-                          struct io_address *out_address);
+[[nodiscard]] int io_names_own(struct io_names *names, const char *host, uint16_t port,
+                               struct io_address *out_address);

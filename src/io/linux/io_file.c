@@ -17,6 +17,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/file.h>
@@ -246,7 +247,7 @@ static int64_t file_birth(int file)
         uint32_t birth_ns;
         char behind[164];
     } status = { 0 };
-    _Static_assert(sizeof(status) == 256, "the kernel writes so many bytes");
+    static_assert(sizeof(status) == 256, "the kernel writes so many bytes");
     if (syscall(SYS_statx, file, "", AT_EMPTY_PATH, BIRTH_BIT, &status) != 0) {
         return errno == ENOSYS ? 0 : -errno;
     }
@@ -359,6 +360,6 @@ static int64_t free_space(const char *path)
         return -errno;
     }
     uint64_t bytes = 0;
-    bool overflow = __builtin_mul_overflow(status.f_bavail, status.f_frsize, &bytes);
+    bool overflow = ckd_mul(&bytes, status.f_bavail, status.f_frsize);
     return overflow || bytes > INT64_MAX ? INT64_MAX : (int64_t)bytes;
 }

@@ -10,7 +10,6 @@
 #include "io/linux/io_startup_load_threads.h"
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <time.h>
 
 enum { NS_PER_MS = 1000000, NS_PER_S = 1000000000 };

@@ -18,7 +18,6 @@
 #include "base/compiler.h"
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

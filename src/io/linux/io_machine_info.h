@@ -8,7 +8,6 @@
 
 #include "io/io.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Reads the beginning of a small file into `out` as a NUL-terminated string, which is empty if the

@@ -12,7 +12,6 @@
 #include "io/linux/io_spawn_thread.h"
 
 #include <pthread.h>
-#include <stdbool.h>
 
 /* ── one thread ──────────────────────────────────────────────────────────────────────────────── */
 

@@ -12,8 +12,8 @@ struct io_unix_file;
 
 /* Returns a non-blocking descriptor that listens, or an error as io_listen_unix does.  On success
  * the caller has to pass *out_file to io_unix_file_remove. */
-MUST_USE int io_make_unix_listener(const struct io_unix_options *options,
-                                   struct io_unix_file **out_file);
+[[nodiscard]] int io_make_unix_listener(const struct io_unix_options *options,
+                                        struct io_unix_file **out_file);
 /* Removes the socket's file unless another one has taken its place, and frees `file`, which may be
  * NULL.  The descriptor has to be still open, so that no other file can have its inode. */
 void io_unix_file_remove(struct io_unix_file *file);

@@ -65,8 +65,8 @@ struct io_workers {
     void *context;
 };
 
-_Static_assert(BULK_THREADS_MAX <= READ_THREADS_MAX && LOG_THREADS_MAX <= READ_THREADS_MAX,
-               "struct lane has room for READ_THREADS_MAX");
+static_assert(BULK_THREADS_MAX <= READ_THREADS_MAX && LOG_THREADS_MAX <= READ_THREADS_MAX,
+              "struct lane has room for READ_THREADS_MAX");
 
 static void lane_start_thread(struct lane *lane);
 static void lane_join(struct lane *lane);

@@ -64,7 +64,7 @@ struct io_socket {
      * those with input (`heard`) before it has moved to an I/O thread, and of those with a pending
      * event (`due`) afterwards. */
     struct list in_all, in_turn;
-    _Alignas(CACHE_LINE_BYTES) struct io_served served;
+    alignas(CACHE_LINE_BYTES) struct io_served served;
 };
 
 struct io_threads {
@@ -574,7 +574,7 @@ static void threads_free(struct io *io)
     mem_free(threads);
 }
 
-_Static_assert(offsetof(struct io_socket, inner) == 0, "io_wrapper_passthrough.h finds it there");
+static_assert(offsetof(struct io_socket, inner) == 0, "io_wrapper_passthrough.h finds it there");
 
 static const struct io_backend threads_backend = {
     IO_PASSTHROUGH_MACHINE,

@@ -797,7 +797,7 @@ static uint32_t tls_connections_limit(struct io *io, uint32_t wanted)
     return io_connections_limit(io->inner, wanted);
 }
 
-_Static_assert(offsetof(struct io_socket, inner) == 0, "io_wrapper_passthrough.h finds it there");
+static_assert(offsetof(struct io_socket, inner) == 0, "io_wrapper_passthrough.h finds it there");
 
 static const struct io_backend tls_backend = {
     .name = "tls",

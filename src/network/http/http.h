@@ -16,7 +16,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "network/http/http_request.h"
 
 struct http;
@@ -39,13 +38,13 @@ struct http *http_new(struct io *io);
 void http_free(struct http *http);
 /* Listens for HTTP connections on an address, and may be called for several addresses.  Returns 0
  * or -errno. */
-MUST_USE int http_listen(struct http *http, const char *host, uint16_t port);
+[[nodiscard]] int http_listen(struct http *http, const char *host, uint16_t port);
 
 bool http_owns(const struct http *http, const struct io_event *event);
 /* Handles a socket event.  Returns true if a request is complete; the caller must then call
  * http_answer at once, and `*out_request` is valid until then. */
-MUST_USE bool http_on_event(struct http *http, const struct io_event *event,
-                            struct http_request *out_request);
+[[nodiscard]] bool http_on_event(struct http *http, const struct io_event *event,
+                                 struct http_request *out_request);
 void http_answer(struct http *http, const struct http_answer *answer);
 /* Serves HTTP requests while a long command blocks the event loop, by polling each socket once.
  * The callback `answer` must call http_answer. */

@@ -298,7 +298,7 @@ static void hello_take(struct peer_link *link, const struct heard *heard)
         return;
     }
     link->hello = heard->hello;
-    link->channel = (enum peer_channel)heard->hello.channel;
+    link->channel = heard->hello.channel;
     size_t answer_at = link->output.size;
     const char *text = "";
     const char *code = secret_check(link, &text);

@@ -117,7 +117,7 @@ void link_say_hello(struct peer_link *link)
 {
     struct peer_hello hello = link->peers->options.self;
     link->told_version = hello.cluster_version;
-    hello.channel = (uint8_t)link->channel;
+    hello.channel = link->channel;
     if (link->channel == PEER_RELAY) {
         hello.tunnel_from = link->tunnel.from;
         hello.tunnel_to = link->tunnel.to;

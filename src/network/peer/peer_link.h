@@ -34,9 +34,11 @@
 enum {
     LINK_REASON_MAX = 400,
     PEER_LISTENERS_MAX = 4,
-    MEMBER_DIALS = 2, /* channels dialed to every member: PEER_RAFT and PEER_CLIENT */
     LINK_WORDS = PEER_LINKS_MAX / 64,
 };
+
+/* The number of channels that are dialed to every member: PEER_RAFT and PEER_CLIENT. */
+constexpr uint8_t MEMBER_DIALS = 2;
 
 /* The links' own frames.  The body of each is a u64. */
 enum {
@@ -53,7 +55,7 @@ enum {
     INTERNAL_BYTES = 8,
 };
 
-_Static_assert(PEER_RAFT == 0 && (int)PEER_CLIENT == MEMBER_DIALS - 1, "they index member.dials");
+static_assert(PEER_RAFT == 0 && (int)PEER_CLIENT == MEMBER_DIALS - 1, "they index member.dials");
 
 enum link_state {
     LINK_CONNECTING,
@@ -258,7 +260,7 @@ void link_send_word(struct peer_link *link, uint8_t kind, uint64_t word);
 void link_ping(struct peer_link *link);
 /* Somebody there has answered a question that was asked at or after since_ns (now, or before); if
  * not, asks it. */
-MUST_USE bool link_lives(struct peer_link *link, uint64_t since_ns);
+[[nodiscard]] bool link_lives(struct peer_link *link, uint64_t since_ns);
 void link_send(struct peer_link *link);
 uint64_t link_queued_bytes(const struct peer_link *link);
 char *link_frame_begin(struct peer_link *link, uint8_t kind, size_t body_max);
@@ -318,7 +320,7 @@ void tunnel_connect(struct peer_link *link, const struct peer_member *relay);
 /* Judges what an accepted HELLO has to do with a tunnel; as peers_witness_check. */
 const char *tunnel_check(const struct peer_link *link, const char **out_text);
 /* The greeting of a PEER_RELAY link is over.  False: it is a probe, and is to go UP. */
-MUST_USE bool tunnel_on_greeted(struct peer_link *link);
+[[nodiscard]] bool tunnel_on_greeted(struct peer_link *link);
 /* A SPLICED link has received these bytes. */
 void tunnel_copy(struct peer_link *link, struct slice bytes);
 /* Any link has sent all that it had queued, or has ended. */
@@ -333,7 +335,7 @@ bool move_is_possible(const struct peer_link *link, const struct peer_link *prob
 /* Begins that at the dialing end, unless the probe is already taken. */
 void move_begin(const struct peer_link *link, struct peer_link *probe);
 /* Takes a MOVE or a MOVED.  False: the frame is out of place. */
-MUST_USE bool move_on_frame(struct peer_link *link, uint8_t kind, uint64_t token);
+[[nodiscard]] bool move_on_frame(struct peer_link *link, uint8_t kind, uint64_t token);
 /* The link's spare connection has reported input or its end. */
 void move_on_spare_input(struct peer_link *link, int64_t result);
 /* Returns the connection for the next queued bytes, and cuts them to those that belong there. */

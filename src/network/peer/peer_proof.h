@@ -27,7 +27,7 @@
 #include "base/slice.h"
 #include "network/peer/protocol_peer.h"
 
-_Static_assert((int)PEER_PROOF_BYTES == (int)HMAC_BYTES, "a proof is one code");
+static_assert((int)PEER_PROOF_BYTES == (int)HMAC_BYTES, "a proof is one code");
 
 struct peer_proofs {
     uint8_t accepting[PEER_PROOF_BYTES]; /* what the accepting side says */
@@ -50,6 +50,6 @@ enum peer_proof_result {
 };
 
 /* Judges the line that came.  `error`: as peer_hello_decode; "" only when right. */
-MUST_USE enum peer_proof_result peer_proof_check(struct slice line,
-                                                 const uint8_t expected[PEER_PROOF_BYTES],
-                                                 char *error, size_t error_size);
+[[nodiscard]] enum peer_proof_result peer_proof_check(struct slice line,
+                                                      const uint8_t expected[PEER_PROOF_BYTES],
+                                                      char *error, size_t error_size);

@@ -50,7 +50,6 @@
 #include "base/slice.h"
 #include "network/peer/protocol_peer.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct io;
@@ -97,7 +96,7 @@ struct peers *peers_new(struct io *io, const struct peers_options *options);
 void peers_free(struct peers *peers);
 /* May be called for several addresses.  port 0: the kernel chooses, see peers_port.  < 0: -errno.
  */
-MUST_USE int peers_listen(struct peers *peers, const char *host, uint16_t port);
+[[nodiscard]] int peers_listen(struct peers *peers, const char *host, uint16_t port);
 /* Of the first listener; 0: none. */
 uint16_t peers_port(const struct peers *peers);
 /* Who we are from now on (after a join: the cluster id).  When cluster, number or incarnation
@@ -116,7 +115,7 @@ void peers_set_members(struct peers *peers, const struct peer_member *members, u
 
 /* Asks a linked member whether it is there; true once it has answered a question that was asked at
  * or after since_ns (of io_clock_ns). */
-MUST_USE bool peers_lives(struct peers *peers, uint64_t number, uint64_t since_ns);
+[[nodiscard]] bool peers_lives(struct peers *peers, uint64_t number, uint64_t since_ns);
 
 /* Pings the member over the RAFT link that we dialed.  Returns the round trip of the last ping that
  * was answered there, in ns; 0: there is none. */
@@ -128,18 +127,19 @@ void peers_keep_alive(struct peers *peers, uint8_t kind);
 void peers_announce(struct peers *peers, uint8_t kind, struct slice body);
 /* Excuses the silence so far of all links to the member at the other end of this link.  Leases rest
  * on peers_silent_ms, so that does not change.  Returns false if this link is no longer up. */
-MUST_USE bool peers_excuse_silence(struct peers *peers, uint64_t link);
+[[nodiscard]] bool peers_excuse_silence(struct peers *peers, uint64_t link);
 
 /* For a command that runs long: whether a frame of this kind, with this u64 as its body, has come
  * back over one of the RAFT links that we dialed. */
-MUST_USE bool peers_hear_aside(struct peers *peers, uint8_t kind, uint64_t word);
+[[nodiscard]] bool peers_hear_aside(struct peers *peers, uint8_t kind, uint64_t word);
 
 /* Where the member is dialed; false when it is none. */
-MUST_USE bool peers_address(const struct peers *peers, uint64_t number, struct peer_member *out);
+[[nodiscard]] bool peers_address(const struct peers *peers, uint64_t number,
+                                 struct peer_member *out);
 
 /* The numeric address where the member answered us last, whatever its name means by now; false: it
  * has not answered there since it has its present address. */
-MUST_USE bool peers_reached(const struct peers *peers, uint64_t number, char out[64]);
+[[nodiscard]] bool peers_reached(const struct peers *peers, uint64_t number, char out[64]);
 
 /* Data directories whose nodes belong here no more (copied; at most PEER_REMOVED_MAX): they are
  * told so. */
@@ -241,7 +241,8 @@ uint64_t peers_queued_bytes(const struct peers *peers, uint64_t link);
  * bytes, or NULL: the link is gone or not up, or its queue is full.  kind < PEER_KIND_INTERNAL.
  * The place is valid until peers_frame_end, and no other peers_ function may come between; a frame
  * that is begun and never ended is not sent. */
-MUST_USE char *peers_frame_begin(struct peers *peers, uint64_t link, uint8_t kind, size_t body_max);
+[[nodiscard]] char *peers_frame_begin(struct peers *peers, uint64_t link, uint8_t kind,
+                                      size_t body_max);
 /* Whether a frame is begun.  The keepalive thread may find one, and must then begin none. */
 bool peers_is_framing(const struct peers *peers);
 /* Sets the flags of the frame that was begun (0 unless set). */

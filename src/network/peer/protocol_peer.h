@@ -25,7 +25,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/limits.h"
 #include "base/slice.h"
 
@@ -43,7 +42,7 @@ enum {
 static const uint64_t PEER_SYNCED_MAX = ((uint64_t)1 << 48) - 1;
 
 /* What a link is for.  JOIN is the only one open to nodes that are no members. */
-enum peer_channel {
+enum peer_channel : uint8_t {
     PEER_RAFT,   /* Raft messages, both kinds of */
     PEER_CLIENT, /* forwarded requests and their answers */
     PEER_BULK,   /* snapshots */
@@ -74,12 +73,12 @@ struct peer_hello {
     uint64_t epoch;       /* of the list of members it knows; 0: of none */
     uint64_t tunnel_from, tunnel_to; /* who dials PEER_RELAY names the two ends; else 0 */
     char cluster[33];                /* the 16-byte cluster id as 32 hex digits; "": has none yet */
-    uint8_t channel;       /* enum peer_channel: what the dialing side opens the link for */
-    char host[64];         /* where it can be reached: an address or a name */
-    char client_host[64];  /* by clients, if that is another */
-    uint16_t cluster_port; /* by nodes */
-    uint16_t port;         /* by clients */
-    uint16_t slot_port;    /* by cluster-aware clients; 0: not at all */
+    enum peer_channel channel;       /* what the dialing side opens the link for */
+    char host[64];                   /* where it can be reached: an address or a name */
+    char client_host[64];            /* by clients, if that is another */
+    uint16_t cluster_port;           /* by nodes */
+    uint16_t port;                   /* by clients */
+    uint16_t slot_port;              /* by cluster-aware clients; 0: not at all */
     struct peer_ports ports;
     uint16_t weight;                   /* how much it takes, beside others; 0: not said */
     uint16_t heartbeat_ms;             /* as its options say; 0: not said */
@@ -107,8 +106,8 @@ enum peer_hello_result {
 
 /* Reads a line (with or without its newline).  Unknown members are ignored.  `out_hello` is written
  * on PEER_HELLO_OK only; `error` (NUL-terminated, cut to size) otherwise. */
-MUST_USE enum peer_hello_result peer_hello_decode(struct slice line, struct peer_hello *out_hello,
-                                                  char *error, size_t error_size);
+[[nodiscard]] enum peer_hello_result
+peer_hello_decode(struct slice line, struct peer_hello *out_hello, char *error, size_t error_size);
 
 /* Writes a refusal line with its newline to `out`, which has room for PEER_HELLO_BYTES_MAX bytes;
  * returns its size.  `code` is one upper-case word; `error` is cut if it is very long. */
@@ -119,9 +118,9 @@ size_t peer_refusal_encode(const char *code, const char *error, char *out);
 size_t peer_proof_encode(const uint8_t proof[PEER_PROOF_BYTES], char *out);
 
 /* Reads it; as peer_hello_decode, but for PEER_HELLO_PROTOCOL. */
-MUST_USE enum peer_hello_result peer_proof_decode(struct slice line,
-                                                  uint8_t out_proof[PEER_PROOF_BYTES], char *error,
-                                                  size_t error_size);
+[[nodiscard]] enum peer_hello_result peer_proof_decode(struct slice line,
+                                                       uint8_t out_proof[PEER_PROOF_BYTES],
+                                                       char *error, size_t error_size);
 
 /* ── frames ──────────────────────────────────────────────────────────────────────────────────── */
 
@@ -159,9 +158,10 @@ enum peer_frame_result {
 /* Looks for one frame at the start of the input.  *out_bytes: OK: its size, header and body; MORE:
  * how many bytes the input must have at least before there is news.  `out_frame` is written on
  * OK only. */
-MUST_USE enum peer_frame_result peer_frame_open(struct slice input, const struct peer_route *route,
-                                                size_t body_max, struct peer_frame *out_frame,
-                                                size_t *out_bytes);
+[[nodiscard]] enum peer_frame_result peer_frame_open(struct slice input,
+                                                     const struct peer_route *route,
+                                                     size_t body_max, struct peer_frame *out_frame,
+                                                     size_t *out_bytes);
 
 /* One sentence for people, of what is wrong. */
 const char *peer_frame_result_text(enum peer_frame_result result);

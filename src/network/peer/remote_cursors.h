@@ -21,7 +21,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "network/peer/peers.h"
 #include "network/protocol/streamed_value.h"
 
@@ -66,7 +65,7 @@ struct gap *loans_borrow(struct loans *loans, uint64_t link, uint64_t request, u
 
 /* Handles a frame that requests or delivers a slice.  Returns false if the frame is malformed or of
  * another kind. */
-MUST_USE bool loans_on_frame(struct loans *loans, const struct peer_event *event);
+[[nodiscard]] bool loans_on_frame(struct loans *loans, const struct peer_event *event);
 /* Requests further slices of the long reply values streamed from other nodes, sends a few slices of
  * this node's, and closes dead cursors.  Call it once per loop iteration. */
 void loans_step(struct loans *loans, uint64_t now_ms);

@@ -10,7 +10,6 @@
 #include "base/compiler.h"
 #include "base/slice.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum protocol { PROTOCOL_UNKNOWN, PROTOCOL_RESP2, PROTOCOL_RESP3, PROTOCOL_JSON };

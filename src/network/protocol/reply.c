@@ -14,6 +14,7 @@
 
 #include <math.h>
 #include <stdarg.h>
+#include <stdckdint.h>
 #include <stdio.h>
 
 enum { ERROR_TEXT_MAX = 1024 };
@@ -176,7 +177,7 @@ void reply_integer(struct reply *reply, int64_t value)
 {
     if (UNLIKELY(!value_begin(reply))) {
         /* A wrapped sum is better than undefined behaviour; no command gets near. */
-        (void)__builtin_add_overflow(reply->sum, value, &reply->sum);
+        (void)ckd_add(&reply->sum, reply->sum, value);
     } else if (is_json(reply)) {
         char text[TEXT_I64_BYTES_MAX];
         reply_json_token(reply, slice_make(text, text_from_i64(value, text)));

@@ -5,6 +5,7 @@
  */
 #include "network/protocol/reply_check.h"
 
+#include "base/compiler.h"
 #include "base/limits.h"
 #include "base/text.h"
 

@@ -6,16 +6,15 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/slice.h"
 
 #include <stdint.h>
 
 /* The size of the one value (with all that is in it) at the front of these bytes, or 0 when they do
  * not begin with one.  What it measures, reply_replay takes, even as an element of an array. */
-MUST_USE size_t reply_value_size(struct slice resp);
+[[nodiscard]] size_t reply_value_size(struct slice resp);
 /* The same, and it may have up to REPLY_GAPS_MAX marks of gaps, which are counted. */
-MUST_USE size_t reply_value_size_gaps(struct slice resp, uint32_t *out_gaps);
+[[nodiscard]] size_t reply_value_size_gaps(struct slice resp, uint32_t *out_gaps);
 
 /* Measures the most common values quickly: +OK, and small integers and bulks that are not negative.
  * Returns 0 for all others, which may still be valid. */

@@ -39,7 +39,7 @@ void conn_open(struct server *server, struct io_socket *socket, enum port_kind k
     conn->doubts_seen = server->doubts;
     conn->info.login.authenticated = !server->options.auth_required;
     conn->info.login.is_checked = server->options.is_default_checked;
-    conn->info.port_kind = (uint8_t)kind;
+    conn->info.port_kind = kind;
     conn->info.created_ms = server->now_ms;
     conn->info.active_ms = server->now_ms;
     conn->info.descriptor = io_socket_descriptor(server->io, socket);

@@ -87,7 +87,7 @@ struct slot {
 };
 
 /* A malformed request is answered when its turn comes: behind the requests that are in hand. */
-enum malformed {
+enum malformed : uint8_t {
     MALFORMED_NOT,
     MALFORMED_LINE,   /* the next request can be found */
     MALFORMED_STREAM, /* it cannot: answer and close */
@@ -149,7 +149,7 @@ struct conn {
     size_t input_at;            /* bytes of `input` parsed in this pass */
     size_t input_copied;        /* of the last bytes of `input`: came from `fresh` */
     uint32_t in_hand;           /* requests handed out and not yet answered or deferred */
-    uint8_t malformed;          /* an enum malformed: what the parser's error text is about */
+    enum malformed malformed;   /* what the parser's error text is about */
     bool has_yielded;           /* It is in server->yielded, and so is not resumable. */
     uint16_t yields_for;        /* Nothing is taken until so many more answers have come. */
     struct slice malformed_id;  /* JSON id to echo; lies in the arena */
@@ -217,7 +217,7 @@ struct conn {
     struct conn_activity reported;
 };
 
-_Static_assert(offsetof(struct conn, info) == 0, "conn_info casts the pointer");
+static_assert(offsetof(struct conn, info) == 0, "conn_info casts the pointer");
 
 /* Where a request begins, should it be given back. */
 struct taken {

@@ -4,16 +4,13 @@
  */
 #pragma once
 
-#include "base/compiler.h"
-
-#include <stdbool.h>
 #include <stdint.h>
 
 struct conn;
 
 /* Returns true if the next request needs no conn_reserve, because the connection's replies have
  * long been short and are only sampled.  Call it only if the reply is not known to be long. */
-MUST_USE bool conn_skips_reserve(struct conn *conn);
+[[nodiscard]] bool conn_skips_reserve(struct conn *conn);
 
 /* Returns true if conn_reserve would pause the connection after its latest deferred request,
  * because no pipeline of this depth has been answered yet. */

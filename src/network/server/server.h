@@ -104,7 +104,7 @@ void server_limit_argument_count(struct server *server, uint32_t count);
 /* Sets the number of databases that a JSON request may name. */
 void server_limit_databases(struct server *server, uint32_t databases);
 /* The ports for clients.  A connection remembers which one it came by. */
-enum port_kind {
+enum port_kind : uint8_t {
     PORT_PLAIN,
     PORT_TLS,
     PORT_SLOTS,
@@ -261,7 +261,7 @@ bool conn_is_gone(const struct conn *conn);
  * input may still read, but is not trusted to do so for long. */
 bool conn_has_left(const struct conn *conn, uint64_t waited_ms);
 /* What it means that a client has closed its connection. */
-enum conn_close {
+enum conn_close : uint8_t {
     CONN_CLOSE_UNSEEN,
     /* What it has sent is still carried out. */
     CONN_CLOSE_ORDINARY,
@@ -358,10 +358,15 @@ struct conn_waiter {
     bool needs_keys; /* it ends when one of them is deleted */
 };
 
-enum conn_reply_mode { CONN_REPLY_ON, CONN_REPLY_OFF, CONN_REPLY_SKIP_NEXT, CONN_REPLY_SKIP };
+enum conn_reply_mode : uint8_t {
+    CONN_REPLY_ON,
+    CONN_REPLY_OFF,
+    CONN_REPLY_SKIP_NEXT,
+    CONN_REPLY_SKIP
+};
 
 /* How far a client has got with data commands. */
-enum conn_usage {
+enum conn_usage : uint8_t {
     CONN_USAGE_NONE,
     CONN_USAGE_BEGUN,
     /* It has once paused until it was sent all its answers, and has then sent more. */
@@ -369,10 +374,10 @@ enum conn_usage {
 };
 
 /* request/remote/reroute_after_split.c */
-enum conn_parking { CONN_PARKS_NOTHING, CONN_PARKS, CONN_UNPARKS, CONN_HANDS_OVER };
+enum conn_parking : uint8_t { CONN_PARKS_NOTHING, CONN_PARKS, CONN_UNPARKS, CONN_HANDS_OVER };
 
 /* node/shutdown_client_redirect.h */
-enum conn_moving {
+enum conn_moving : uint8_t {
     CONN_MOVING_OFF,
     CONN_MOVING_ASKED,
     CONN_MOVING_DUE,     /* it is to be told ahead of its next reply */
@@ -430,7 +435,7 @@ struct conn_order {
     uint32_t cold_ticket; /* for the cold values (request/front/cold_value_wait.c) ... */
     uint8_t cold_read;    /* ... of so many of its next requests */
     uint8_t queries;      /* searches under way (request/exec/query/queries.h) */
-    uint8_t parking;      /* enum conn_parking */
+    enum conn_parking parking;
     bool has_met_pause;   /* since stopped_ms */
     bool has_stopped_run; /* at its next request (request/front/blocking_pop_batch.c) */
     /* Its latest transaction has begun with a WATCH. */
@@ -466,8 +471,8 @@ struct conn_info {
     /* The server's. */
     uint64_t id;
     enum protocol protocol; /* HELLO changes it: takes effect with the reply to HELLO itself */
-    /* CLIENT REPLY sets this enum conn_reply_mode.  SKIP_NEXT becomes SKIP at the next request. */
-    uint8_t reply_mode;
+    /* CLIENT REPLY sets this.  SKIP_NEXT becomes SKIP at the next request. */
+    enum conn_reply_mode reply_mode;
     /* The push MOVING names an endpoint. */
     bool wants_endpoint;
     uint32_t reply_tag;     /* of the request that is answered or deferred next; 0: none */
@@ -483,7 +488,7 @@ struct conn_info {
     /* The longest has 39 characters of IPv6 in brackets, a colon and five digits. */
     char address[48], local_address[48];
     int descriptor;
-    uint8_t port_kind;  /* enum port_kind */
+    enum port_kind port_kind;
     bool is_in_reserve; /* it is beyond maxclients (server_reserved_connections.c) */
     bool has_rested;    /* conn_rest is over; whoever asked for it clears this */
     bool is_reset;      /* by its client, whom no reply reaches any more */
@@ -491,14 +496,12 @@ struct conn_info {
     bool has_channels;  /* it is in the class pubsub of client-output-buffer-limit */
     /* See conn_pin. */
     bool is_pinned;
-    /* This is an enum conn_close. */
-    uint8_t close;
-    /* This is an enum conn_usage. */
-    uint8_t usage;
+    enum conn_close close;
+    enum conn_usage usage;
 
     /* Kept for the layers above. */
     bool is_blocked, has_slept; /* now; in its last blocking command (request/exec/block/block.h) */
-    uint8_t moving;             /* enum conn_moving */
+    enum conn_moving moving;
     struct conn_login login;
     struct conn_order order;
     struct transaction *transaction; /* owned; NULL: nothing queued, nothing watched */
@@ -581,7 +584,7 @@ static inline bool conn_by_slots(const struct conn *conn)
 /* Scripts and other nodes have no connection: NULL counts as the plain port. */
 static inline enum port_kind conn_port_kind(const struct conn *conn)
 {
-    return conn != NULL ? (enum port_kind)conn_state(conn)->port_kind : PORT_PLAIN;
+    return conn != NULL ? conn_state(conn)->port_kind : PORT_PLAIN;
 }
 /* Whose keys the next command means; between MULTI and EXEC a queued SELECT counts. */
 uint32_t conn_database(const struct conn *conn);

@@ -12,10 +12,8 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 #include "network/server/server.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct transaction {
@@ -58,8 +56,8 @@ void transaction_break(struct conn_info *info);
 void transaction_lose_watch(struct conn_info *info);
 /* Appends a command's argument count and arguments to `to`, which is `queue` or `watches`.  Returns
  * false, and adds nothing, if the transaction would exceed the request limits. */
-MUST_USE bool transaction_add(struct transaction *transaction, struct buffer *to, uint32_t count,
-                              const struct slice *words);
+[[nodiscard]] bool transaction_add(struct transaction *transaction, struct buffer *to,
+                                   uint32_t count, const struct slice *words);
 /* Forgets all keys that the connection watches. */
 void transaction_unwatch(struct conn_info *info);
 /* Frees the connection's transaction state if no MULTI is open and nothing is watched. */

@@ -132,4 +132,4 @@ uint64_t log_sendings_deadline_ns(const struct catch_up *catch_up);
 bool log_sendings_own(const struct catch_up *catch_up, const struct io_event *event);
 /* Frees all log transfers to followers.  Returns false if a disk read is still in progress, in
  * which case it has to be called again after the next I/O event. */
-MUST_USE bool log_sendings_free(struct catch_up *catch_up);
+[[nodiscard]] bool log_sendings_free(struct catch_up *catch_up);

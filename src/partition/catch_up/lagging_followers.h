@@ -15,9 +15,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
-
-#include <stdbool.h>
 #include <stdint.h>
 
 struct catch_up;
@@ -41,8 +38,8 @@ bool laggard_is_offered_snapshot(const struct replica *replica, uint64_t node);
 
 /* Handles a follower's request for the log after `index`.  Returns true if the log is to be sent,
  * and false if the follower has to fetch snapshots instead. */
-MUST_USE bool laggard_gets_log(struct catch_up *catch_up, struct replica *replica, uint64_t node,
-                               uint64_t index);
+[[nodiscard]] bool laggard_gets_log(struct catch_up *catch_up, struct replica *replica,
+                                    uint64_t node, uint64_t index);
 
 /* Records that the leader starts sending a partition's snapshot to the follower.  All partitions of
  * one transfer of the group have the same `asked_index`. */

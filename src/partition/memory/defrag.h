@@ -15,7 +15,6 @@
 
 #include "base/defrag_step_interface.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct relief;

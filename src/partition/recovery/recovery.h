@@ -18,8 +18,6 @@
 #include "storage/data_dir.h"
 #include "storage/snapshot/snapshot.h"
 
-#include <stdbool.h>
-
 struct io;
 struct log;
 struct recovery;
@@ -70,9 +68,9 @@ struct recovery_result {
 };
 
 /* Fills the shard and opens its AOF.  < 0: cannot start; `error` says why in one line. */
-MUST_USE int recovery_run(struct io *io, struct log *log, const struct recovery_options *options,
-                          struct shard *shard, struct recovery_result *out_result, char *error,
-                          size_t error_size);
+[[nodiscard]] int recovery_run(struct io *io, struct log *log,
+                               const struct recovery_options *options, struct shard *shard,
+                               struct recovery_result *out_result, char *error, size_t error_size);
 /* The same in parts, so that the loop can go on meanwhile: recovery_load only reads, and may run on
  * another thread; the shard is its until then.  recovery_open belongs to the loop: it takes the
  * shard that now has what was loaded, and writes.  All that was passed to recovery_begin has to
@@ -81,8 +79,8 @@ MUST_USE int recovery_run(struct io *io, struct log *log, const struct recovery_
 struct recovery *recovery_begin(struct io *io, struct log *log,
                                 const struct recovery_options *options, struct shard *shard,
                                 struct recovery_result *out_result, char *error, size_t error_size);
-MUST_USE int recovery_load(struct recovery *recovery);
-MUST_USE int recovery_open(struct recovery *recovery, struct shard *shard);
+[[nodiscard]] int recovery_load(struct recovery *recovery);
+[[nodiscard]] int recovery_open(struct recovery *recovery, struct shard *shard);
 void recovery_end(struct recovery *recovery);
 
 /* recovery_progress.c: finds out how much there is to read. */

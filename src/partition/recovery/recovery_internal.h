@@ -76,7 +76,7 @@ void recovery_load_group(struct recovery *recovery, const struct snapshot_file *
                          uint32_t count);
 /* Replays the next record of the log.  Returns a negative value if this version of the program
  * cannot apply the record. */
-MUST_USE int recovery_replay(struct recovery *recovery, const struct aof_record *record);
+[[nodiscard]] int recovery_replay(struct recovery *recovery, const struct aof_record *record);
 
 /* ── recovery_member.c, for recovery_replica_positions.c ─────────────────────────────────────── */
 
@@ -103,8 +103,8 @@ bool group_log_apply_all(struct recovery_member *member, struct group_log *log);
 
 /* Applies the group's log up to the entry of the snapshot `base`, if the log has that entry, since
  * a snapshot proves that its entry is committed.  Returns false if an entry cannot be applied. */
-MUST_USE bool group_log_commit_to(struct recovery_member *member, struct group_log *log,
-                                  const struct partition_base *base);
+[[nodiscard]] bool group_log_commit_to(struct recovery_member *member, struct group_log *log,
+                                       const struct partition_base *base);
 
 /* Returns a Raft configuration in which this node does not vote. */
 struct raft_config recovery_member_config_of_others(const struct recovery_member *member);

@@ -128,8 +128,8 @@ struct recovery_member {
 };
 
 /* False when the members in the meta file cannot be read. */
-MUST_USE bool recovery_member_init(struct recovery_member *member, struct shard *shard,
-                                   struct log *log, const struct data_dir_meta *meta);
+[[nodiscard]] bool recovery_member_init(struct recovery_member *member, struct shard *shard,
+                                        struct log *log, const struct data_dir_meta *meta);
 void recovery_member_deinit(struct recovery_member *member);
 
 /* A partition's snapshot was loaded; `config` may be empty (a lone node's). */
@@ -145,8 +145,8 @@ bool recovery_member_has_base_from(const struct recovery_member *member, uint64_
 void recovery_member_claim(struct recovery_member *member, uint32_t group, uint64_t index);
 
 /* The next record.  False: it is malformed, or nothing this version can apply. */
-MUST_USE bool recovery_member_record(struct recovery_member *member,
-                                     const struct aof_record *record);
+[[nodiscard]] bool recovery_member_record(struct recovery_member *member,
+                                          const struct aof_record *record);
 /* Records up to this one were lost; of this group, or nobody knows (-1). */
 void recovery_member_lost(struct recovery_member *member, int32_t group, uint64_t last_sequence);
 

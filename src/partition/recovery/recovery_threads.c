@@ -59,7 +59,7 @@ struct recovery_lanes {
     struct io_load_threads *threads;
     bool is_spread;
     uint32_t count;
-    struct lane lanes[];
+    struct lane lanes[] COUNTED_BY(count);
 };
 
 /* ── a worker thread ─────────────────────────────────────────────────────────────────────────── */

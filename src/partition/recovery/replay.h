@@ -12,9 +12,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
-
-#include <stdbool.h>
 #include <stdint.h>
 
 struct entry;
@@ -34,4 +31,4 @@ struct replay {
 
 /* Applies one log entry during recovery, and frees or unloads memory as needed.  Returns false if
  * the entry's body is malformed. */
-MUST_USE bool replay_apply(struct shard *shard, const struct entry *entry);
+[[nodiscard]] bool replay_apply(struct shard *shard, const struct entry *entry);

@@ -15,11 +15,11 @@ enum {
     PLACE_BYTES = 1 + LAYOUT_BYTES + LOG_END_BYTES,
 };
 
-_Static_assert(PLACE_BYTES + AUX_HEADER_BYTES + RAFT_CONFIG_BYTES_MAX + SESSIONS_BYTES_MAX +
-                       SESSIONS_LONG_BYTES_MAX + SESSION_CLIENTS_BYTES_MAX +
-                       SESSION_CLIENTS_LONG_BYTES_MAX <=
-                   SNAPSHOT_AUX_BYTES_MAX,
-               "every group's aux fits into its snapshot");
+static_assert(PLACE_BYTES + AUX_HEADER_BYTES + RAFT_CONFIG_BYTES_MAX + SESSIONS_BYTES_MAX +
+                      SESSIONS_LONG_BYTES_MAX + SESSION_CLIENTS_BYTES_MAX +
+                      SESSION_CLIENTS_LONG_BYTES_MAX <=
+                  SNAPSHOT_AUX_BYTES_MAX,
+              "every group's aux fits into its snapshot");
 
 void group_aux_encode_place(const struct group_place *place, struct buffer *out)
 {

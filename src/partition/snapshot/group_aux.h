@@ -16,13 +16,10 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 #include "cluster/raft/quorum.h"
 #include "meta/group_split_merge_state.h"
 #include "replication/split_merge_records.h"
 #include "storage/sessions/sessions.h"
-
-#include <stdbool.h>
 
 struct group_place {
     struct layout layout;
@@ -40,5 +37,5 @@ void group_aux_encode(const struct raft_config *config, const struct sessions *s
                       struct buffer *out);
 /* Untrusted bytes; replaces the contents of both.  False, and both are empty, when malformed.  No
  * bytes at all are what earlier versions wrote: both are empty. */
-MUST_USE bool group_aux_decode(struct slice bytes, struct raft_config *out_config,
-                               struct sessions *sessions);
+[[nodiscard]] bool group_aux_decode(struct slice bytes, struct raft_config *out_config,
+                                    struct sessions *sessions);

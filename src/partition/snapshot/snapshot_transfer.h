@@ -96,7 +96,7 @@ uint64_t snapshot_transfers_deadline_ns(const struct snapshot_transfers *transfe
 struct transfer_stats snapshot_transfers_stats(const struct snapshot_transfers *transfers);
 /* Before the layout changes.  False: a file is still being written, so it has to be asked again.
  * Nothing of the old groups is fetched from the first call until snapshot_transfers_go_on. */
-MUST_USE bool snapshot_transfers_stop(struct snapshot_transfers *transfers);
+[[nodiscard]] bool snapshot_transfers_stop(struct snapshot_transfers *transfers);
 void snapshot_transfers_go_on(struct snapshot_transfers *transfers);
 
 /* The schedule is borrowed, and says whether the disk has room to keep the log for followers. */

@@ -295,7 +295,7 @@ uint64_t jobs_deadline_ns(const struct snapshot_transfers *transfers);
 /* Handles a sender whose snapshot is older than `wanted_index`.  Returns true if the local
  * partition is kept, and counts as fetched at the sender's position.  A damaged partition is left
  * to a later repair. */
-MUST_USE bool jobs_keep_own(struct snapshot_transfers *transfers, const struct fetch *fetch);
+[[nodiscard]] bool jobs_keep_own(struct snapshot_transfers *transfers, const struct fetch *fetch);
 
 /* Handles a fetched snapshot that is verified and durable.  Its contents either replace the
  * partition, or are left in `fetch` to be freed. */

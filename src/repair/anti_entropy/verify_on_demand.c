@@ -335,7 +335,7 @@ static void report_write(const struct verify_report *report, uint64_t id, const 
     buffer_append(out, report->trees, report->trees_count * sizeof(*report->trees));
 }
 
-_Static_assert(sizeof(struct verify_tree) == TREE_BYTES, "trees travel as they lie in memory");
+static_assert(sizeof(struct verify_tree) == TREE_BYTES, "trees travel as they lie in memory");
 
 static bool finding_read(const char *from, struct verify_finding *out)
 {

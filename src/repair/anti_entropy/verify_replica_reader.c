@@ -28,7 +28,7 @@ enum {
     PATIENCE_MS = 2000,
 };
 
-_Static_assert((int)KV_DIGEST_BITS == (int)REPAIR_CHILD_BITS, "the root's children are kept");
+static_assert((int)KV_DIGEST_BITS == (int)REPAIR_CHILD_BITS, "the root's children are kept");
 
 enum reading_state {
     /* The request waits for the replica to reach the requested log index. */

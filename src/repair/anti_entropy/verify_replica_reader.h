@@ -66,10 +66,12 @@ void reader_on_look(struct reader *reader, const struct peer_event *event);
 void reader_on_mend(struct reader *reader, uint64_t node, const struct verify_chunk *piece);
 /* Lets this node's replica, paused for its own request `id`, accept repair data from the node
  * `sender`.  Returns false if it is no longer paused. */
-MUST_USE bool reader_expect(struct reader *reader, uint32_t group, uint64_t id, uint64_t sender);
+[[nodiscard]] bool reader_expect(struct reader *reader, uint32_t group, uint64_t id,
+                                 uint64_t sender);
 /* Returns true if the replica is paused so that `node` can fetch the requested repair data.  It
  * then resumes after this loop iteration. */
-MUST_USE bool reader_let_go(struct reader *reader, uint64_t node, const struct verify_chunk *piece);
+[[nodiscard]] bool reader_let_go(struct reader *reader, uint64_t node,
+                                 const struct verify_chunk *piece);
 /* Reads a bounded number of keys for the pending requests.  Call it once per loop iteration, after
  * the committed entries have been applied. */
 void reader_step(struct reader *reader);

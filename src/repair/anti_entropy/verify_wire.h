@@ -22,7 +22,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/slice.h"
 #include "repair/merkle/majority_vote.h"
 #include "repair/merkle/tree.h"
@@ -137,15 +136,16 @@ static inline bool verify_chunk_is_request(const struct verify_chunk *piece)
 }
 
 void verify_look_write(const struct verify_look *look, char to[VERIFY_LOOK_BYTES]);
-MUST_USE bool verify_look_read(struct slice body, struct verify_look *out);
+[[nodiscard]] bool verify_look_read(struct slice body, struct verify_look *out);
 /* Writes the header of a replica's answer to a comparison request.  The caller appends the pairs of
  * hashes or digests (enum verify_mode). */
 void verify_seen_write(const struct verify_seen *seen, char to[VERIFY_SEEN_BYTES]);
 /* Decodes a replica's answer to a comparison request, or returns false if it is malformed.  `body`
  * may be unaligned, so out->pairs is NULL, and *out_pairs gets the bytes of the reported hashes and
  * digests within `body`. */
-MUST_USE bool verify_seen_read(struct slice body, struct verify_seen *out, struct slice *out_pairs);
+[[nodiscard]] bool verify_seen_read(struct slice body, struct verify_seen *out,
+                                    struct slice *out_pairs);
 /* Encodes a frame with repair data, or a request for it, into `to`, which must have room for
  * VERIFY_MEND_BYTES plus the body. */
 void verify_chunk_write(const struct verify_chunk *piece, char *to);
-MUST_USE bool verify_chunk_read(struct slice frame, struct verify_chunk *out);
+[[nodiscard]] bool verify_chunk_read(struct slice frame, struct verify_chunk *out);

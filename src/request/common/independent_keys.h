@@ -47,7 +47,8 @@ enum independence independence_of(const struct dispatch *dispatch, const struct 
 /* Records that the leader refused a script that declared only keys of the setting `independent`,
  * because it needed more than those.  Returns true if the request may be rerun as a cross-group
  * transaction. */
-MUST_USE bool independent_note_strayed(struct dispatch *dispatch, const struct request *request);
+[[nodiscard]] bool independent_note_strayed(struct dispatch *dispatch,
+                                            const struct request *request);
 
 static inline bool independent_has_script(const struct request *request)
 {

@@ -205,7 +205,7 @@ void search_free(struct dispatch *dispatch);
 
 /* Checks a request from the slot port, which serves Redis Cluster clients.  Returns false if it was
  * answered here, such as with MOVED or CROSSSLOT. */
-MUST_USE bool slots_admit(struct dispatch *dispatch, struct request *request);
+[[nodiscard]] bool slots_admit(struct dispatch *dispatch, struct request *request);
 
 /* ── cluster_version_check.c ─────────────────────────────────────────────────────────────────── */
 

@@ -23,7 +23,7 @@ struct index_dump {
     uint32_t count;
     struct index_definition all[SEARCH_INDEXES_MAX + SEARCH_ALIASES_MAX];
 };
-MUST_USE bool index_dump_read(struct slice resp, struct index_dump *out);
+[[nodiscard]] bool index_dump_read(struct slice resp, struct index_dump *out);
 
 /* Creates the node's search indexes, and attaches them to the keyspace. */
 struct index_sync *index_sync_new(struct dispatch *dispatch, struct log *log);

@@ -39,7 +39,7 @@ void remote_regroup(struct forward *forward);
 
 /* Processes the answers in a frame from a leader.  Returns false if the frame is malformed.  This
  * and the functions below are internal to this folder. */
-MUST_USE bool kept_answers_take(struct forward *forward, struct slice body);
+[[nodiscard]] bool kept_answers_take(struct forward *forward, struct slice body);
 /* Returns true if `resp` says that the forwarded request needs keys of other groups, and the
  * request has been passed to the transaction coordinator or failed. */
 bool kept_has_strayed(struct forward *forward, struct kept *kept, struct slice resp);
@@ -53,9 +53,9 @@ struct request kept_as_given(struct forward *forward, const struct kept *kept);
 void inquiries_step(struct forward *forward);
 /* Processes a leader's answer to an inquiry about in-doubt writes (FORWARD_ANSWER_FINDINGS).
  * Returns false if it is malformed. */
-MUST_USE bool inquiry_findings_take(struct forward *forward,
-                                    const struct forward_wire_answer *answer);
+[[nodiscard]] bool inquiry_findings_take(struct forward *forward,
+                                         const struct forward_wire_answer *answer);
 /* Tells `node` which of its in-doubt writes have run, in answer to its inquiry over `link`.
  * Returns false if the inquiry is malformed. */
-MUST_USE bool inquired_answer(struct forward *forward, uint64_t link, uint64_t node,
-                              struct slice body);
+[[nodiscard]] bool inquired_answer(struct forward *forward, uint64_t link, uint64_t node,
+                                   struct slice body);

@@ -42,8 +42,8 @@ struct code_search {
 
 /* Attaches the script code that this node has to the request's calls, in dispatch->arena.  Returns
  * false, and changes nothing, if some code is missing. */
-MUST_USE bool code_attach(struct dispatch *dispatch, struct request *request,
-                          const struct code_search *search);
+[[nodiscard]] bool code_attach(struct dispatch *dispatch, struct request *request,
+                               const struct code_search *search);
 /* Asks the other nodes for the script code that this node lacks.  With `settles`, they also save
  * their scripts and apply the latest revision.  Returns the start time that identifies this round
  * of questions. */
@@ -53,8 +53,8 @@ uint64_t code_seek(const struct request *request, struct catalog_peers *peers, b
  * *answer. */
 void code_fetch(struct dispatch *dispatch, const struct request *request,
                 struct code_search *search, struct answer_taker *taker);
-MUST_USE bool code_attach_fetched(struct dispatch *dispatch, struct request *request,
-                                  const struct code_search *search, struct slice *answer);
+[[nodiscard]] bool code_attach_fetched(struct dispatch *dispatch, struct request *request,
+                                       const struct code_search *search, struct slice *answer);
 
 /* Appends a SCRIPT or FUNCTION subcommand with one argument to the arguments of an EXEC. */
 void catalog_words_add(struct words *words, const char *container, const char *command,

@@ -34,7 +34,7 @@ uint64_t dispatch_held_bytes(const struct dispatch *dispatch);
 void dispatch_run(struct dispatch *dispatch, struct request *request);
 /* Routes a forwarded request (ASKER_REMOTE) on its leader.  On OUTCOME_REPLAN the caller has to
  * refuse the request. */
-MUST_USE enum outcome route_remote(struct dispatch *dispatch, struct request *request);
+[[nodiscard]] enum outcome route_remote(struct dispatch *dispatch, struct request *request);
 /* The key of a forwarded read.  route_fetch_remote prefetches up to PIPELINE_BATCH of them
  * together, before the reads are routed. */
 struct remote_key {

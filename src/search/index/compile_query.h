@@ -14,7 +14,7 @@ enum { STATISTIC_DOCUMENTS, STATISTIC_WORDS, STATISTIC_STEMS };
 struct compiled {
     struct arena arena;
     uint64_t bytes;
-    _Alignas(ARENA_ALIGNMENT) char room[2048];
+    alignas(ARENA_ALIGNMENT) char room[2048];
 };
 
 void compiled_init(struct compiled *compiled);

@@ -32,8 +32,8 @@ struct search_record {
 bool record_has_type(const struct search_schema *schema, const struct kv_entry *entry);
 /* Opens a snapshot of the entry's value, which the caller must close with record_close.  Returns
  * false, opening nothing, if the entry is NULL, has expired or is not of the schema's type. */
-MUST_USE bool record_open(struct search_record *record, const struct search_schema *schema,
-                          const struct kv_entry *entry, uint64_t now_ms);
+[[nodiscard]] bool record_open(struct search_record *record, const struct search_schema *schema,
+                               const struct kv_entry *entry, uint64_t now_ms);
 void record_close(struct search_record *record);
 
 enum record_result {

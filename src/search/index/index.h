@@ -76,8 +76,8 @@ bool index_defrag(struct search_index *index, struct mover *mover);
 /* Finds a hash with a field that has expired since the hash was indexed, and returns false if there
  * is none.  The hash must be reindexed or removed before a query at now_ms.  *out_key is valid
  * until the next write or index_defrag. */
-MUST_USE bool index_find_stale(const struct search_index *index, uint64_t now_ms,
-                               struct slice *out_key, uint32_t *out_partition);
+[[nodiscard]] bool index_find_stale(const struct search_index *index, uint64_t now_ms,
+                                    struct slice *out_key, uint32_t *out_partition);
 
 /* ── figures ─────────────────────────────────────────────────────────────────────────────────── */
 

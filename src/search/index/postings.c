@@ -7,7 +7,7 @@
 #include "base/limits.h"
 #include "search/memory_helpers.h"
 
-_Static_assert((int)SEARCH_DOCUMENTS_MAX < (int)POSTING_END, "an id fits into a posting");
+static_assert((int)SEARCH_DOCUMENTS_MAX < (int)POSTING_END, "an id fits into a posting");
 
 enum { BLOCK_POSTINGS_MAX = 256, NEAR_POSTINGS = 16 };
 

@@ -10,7 +10,6 @@
 
 #include "base/defrag_step_interface.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

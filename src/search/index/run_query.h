@@ -75,11 +75,11 @@ struct index_run;
 
 /* Starts evaluating a query.  Returns NULL and sets the error if the query was cancelled or exceeds
  * a limit. */
-MUST_USE struct index_run *index_run_begin(struct search_index *index,
-                                           const struct index_search *search,
-                                           struct search_error *error);
+[[nodiscard]] struct index_run *index_run_begin(struct search_index *index,
+                                                const struct index_search *search,
+                                                struct search_error *error);
 /* Fetches the next hit.  Returns false if there are no more hits, or if the query was cancelled. */
-MUST_USE bool index_run_next(struct index_run *run, struct index_hit *out);
+[[nodiscard]] bool index_run_next(struct index_run *run, struct index_hit *out);
 /* Returns the total number of matches, which for KNN is at most k.  An unordered run counts only
  * the hits that it has returned so far. */
 uint64_t index_run_total(const struct index_run *run);
@@ -87,8 +87,8 @@ uint64_t index_run_bytes(const struct index_run *run);
 /* Returns true if a newer value of the hit's key matches the query; for KNN, if it passes the
  * filter and has a vector.  The hit is then updated, and its sort_text is valid until the next
  * test. */
-MUST_USE bool index_run_test(struct index_run *run, struct search_record *record,
-                             struct index_hit *hit);
+[[nodiscard]] bool index_run_test(struct index_run *run, struct search_record *record,
+                                  struct index_hit *hit);
 /* Ends a query run and frees it, which may yield to the event loop.  NULL is allowed. */
 void index_run_end(struct index_run *run);
 

@@ -10,6 +10,7 @@
  */
 #pragma once
 
+#include "base/compiler.h"
 #include "search/index/chained_hash_table.h"
 #include "search/index/postings.h"
 #include "search/query/schema.h"
@@ -32,7 +33,7 @@ struct term {
     uint32_t occurrences;
     uint32_t size;
     uint16_t field;
-    char text[];
+    char text[] COUNTED_BY(size);
 };
 
 struct stem {
@@ -49,7 +50,7 @@ struct stem {
     /* The stem's frequency in the document that was indexed last, weighted by field. */
     float frequency;
     uint32_t size;
-    char text[];
+    char text[] COUNTED_BY(size);
 };
 
 struct terms {

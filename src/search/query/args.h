@@ -6,7 +6,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "search/query/error.h"
 
 #include <stdint.h>
@@ -35,20 +34,22 @@ static inline bool search_args_take(struct search_args *args, const char *keywor
     return true;
 }
 
-MUST_USE bool search_args_text(struct search_args *args, const char *option, struct slice *out);
+[[nodiscard]] bool search_args_text(struct search_args *args, const char *option,
+                                    struct slice *out);
 /* Reads a name, which must have 1 to SEARCH_NAME_BYTES_MAX bytes. */
-MUST_USE bool search_args_name(struct search_args *args, const char *option, struct slice *out);
-MUST_USE bool search_args_integer(struct search_args *args, const char *option, uint32_t min,
-                                  uint32_t max, uint32_t *out);
-MUST_USE bool search_args_double(struct search_args *args, const char *option, double min,
-                                 double max, double *out);
+[[nodiscard]] bool search_args_name(struct search_args *args, const char *option,
+                                    struct slice *out);
+[[nodiscard]] bool search_args_integer(struct search_args *args, const char *option, uint32_t min,
+                                       uint32_t max, uint32_t *out);
+[[nodiscard]] bool search_args_double(struct search_args *args, const char *option, double min,
+                                      double max, double *out);
 /* Reads a count of at most `max` followed by that many arguments, and stores those arguments in
  * `out`. */
-MUST_USE bool search_args_list(struct search_args *args, const char *option, uint32_t max,
-                               struct search_args *out);
+[[nodiscard]] bool search_args_list(struct search_args *args, const char *option, uint32_t max,
+                                    struct search_args *out);
 /* Reads the value of the LANGUAGE option, and stores libstemmer's name for that language in
  * *out. */
-MUST_USE bool search_args_language(struct search_args *args, const char **out);
+[[nodiscard]] bool search_args_language(struct search_args *args, const char **out);
 /* Sets an error for the next argument, and returns false.  The error says "not supported" if the
  * argument is in the NULL-terminated list `left_out`, and otherwise "unknown". */
 bool search_args_refuse(struct search_args *args, const char *const *left_out);

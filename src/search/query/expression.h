@@ -59,5 +59,6 @@ struct expression_context {
 
 /* Parses an untrusted expression into a tree that borrows `text`.  Returns NULL and sets
  * context->error if the expression is invalid. */
-MUST_USE struct expression *expression_parse(struct expression_context *context, struct slice text);
+[[nodiscard]] struct expression *expression_parse(struct expression_context *context,
+                                                  struct slice text);
 const char *search_function_name(enum search_function function);

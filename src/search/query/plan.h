@@ -183,7 +183,8 @@ struct plan_options {
 
 /* Builds request->plan for a request whose query has been parsed.  Returns false and sets the error
  * on failure.  The plan must be freed in either case. */
-MUST_USE bool search_plan_build(struct search_request *request, const struct plan_options *options,
-                                struct search_error *error);
+[[nodiscard]] bool search_plan_build(struct search_request *request,
+                                     const struct plan_options *options,
+                                     struct search_error *error);
 /* Frees what the plan owns.  NULL is allowed. */
 void search_plan_free(struct search_plan *plan);

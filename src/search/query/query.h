@@ -167,6 +167,6 @@ struct query_options {
 
 /* Parses an untrusted query, and returns false with an error if it is invalid.  The tree is
  * allocated in the arena, and borrows the text, the schema and the parameters. */
-MUST_USE bool search_query_parse(const struct search_schema *schema, struct slice text,
-                                 const struct query_options *options, struct arena *arena,
-                                 struct search_query *out, struct search_error *error);
+[[nodiscard]] bool search_query_parse(const struct search_schema *schema, struct slice text,
+                                      const struct query_options *options, struct arena *arena,
+                                      struct search_query *out, struct search_error *error);

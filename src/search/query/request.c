@@ -20,7 +20,7 @@ enum { FORMER_DEPTH_MAX = 64 };
  * allocation. */
 struct allocation {
     struct search_request request;
-    _Alignas(ARENA_ALIGNMENT) char room[ROOM_BYTES];
+    alignas(ARENA_ALIGNMENT) char room[ROOM_BYTES];
 };
 
 struct reader {

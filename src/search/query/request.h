@@ -37,11 +37,11 @@ struct search_request {
 /* Parses the untrusted arguments that follow the index's name, starting with the query.  The
  * request borrows their bytes and the schema.  Returns NULL and sets the error if they are
  * invalid. */
-MUST_USE struct search_request *search_request_parse(const struct search_schema *schema,
-                                                     uint8_t cluster_version,
-                                                     enum search_command command,
-                                                     const struct slice *words, uint32_t count,
-                                                     struct search_error *error);
+[[nodiscard]] struct search_request *search_request_parse(const struct search_schema *schema,
+                                                          uint8_t cluster_version,
+                                                          enum search_command command,
+                                                          const struct slice *words, uint32_t count,
+                                                          struct search_error *error);
 /* Returns true if an index that has only the schema's first `field_count` fields can run the
  * request.  Words without an explicit field are then searched for in those fields only. */
 bool search_request_fits(const struct search_request *request, uint32_t field_count);

@@ -97,17 +97,17 @@ struct search_schema {
 
 /* Parses the arguments that follow FT.CREATE.  This function and the next two take untrusted input,
  * and return NULL with an error if it is invalid. */
-MUST_USE struct search_schema *search_schema_parse(const struct slice *words, uint32_t count,
-                                                   struct search_error *error);
+[[nodiscard]] struct search_schema *search_schema_parse(const struct slice *words, uint32_t count,
+                                                        struct search_error *error);
 /* Parses a packed index definition.  Another node may have accepted it, so a language that this
  * node lacks is not an error; it sets missing_language. */
-MUST_USE struct search_schema *search_schema_unpack(struct slice packed,
-                                                    struct search_error *error);
+[[nodiscard]] struct search_schema *search_schema_unpack(struct slice packed,
+                                                         struct search_error *error);
 /* Returns a new schema with added fields.  `words` are the arguments of FT.ALTER after the index's
  * name, starting with SCHEMA ADD. */
-MUST_USE struct search_schema *search_schema_alter(const struct search_schema *schema,
-                                                   const struct slice *words, uint32_t count,
-                                                   struct search_error *error);
+[[nodiscard]] struct search_schema *search_schema_alter(const struct search_schema *schema,
+                                                        const struct slice *words, uint32_t count,
+                                                        struct search_error *error);
 /* Frees a schema.  NULL is allowed. */
 void search_schema_free(struct search_schema *schema);
 

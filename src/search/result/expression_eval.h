@@ -11,8 +11,8 @@
 
 /* Runs the APPLY and FILTER steps on a row.  Returns false if a filter drops the row, or if the
  * search has failed. */
-MUST_USE bool search_steps_run(struct search_work *work, const struct plan_step *steps,
-                               struct cell *row);
+[[nodiscard]] bool search_steps_run(struct search_work *work, const struct plan_step *steps,
+                                    struct cell *row);
 
 struct search_call {
     struct search_work *work;

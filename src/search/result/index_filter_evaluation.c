@@ -21,7 +21,7 @@ void search_filter_apply(const struct search_schema *schema, struct slice key,
      * same keys. */
     struct search_budget budget = { .pace = pace, .bytes_max = SEARCH_RECORD_BYTES_MAX };
     struct search_work work = search_work_begin(&budget);
-    _Alignas(ARENA_ALIGNMENT) char room[ROOM_BYTES];
+    alignas(ARENA_ALIGNMENT) char room[ROOM_BYTES];
     work.scratch = (struct arena){ .at = room, .left = sizeof(room) };
 
     const struct plan_stage *stage = schema->filter->plan->stages;

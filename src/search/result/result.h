@@ -55,14 +55,14 @@ struct search_source {
 
 /* Runs the request on this node, and appends the partial result to `out`.  On failure it returns
  * false and appends nothing. */
-MUST_USE bool search_partial(const struct search_request *request,
-                             const struct search_source *source, struct search_budget *budget,
-                             struct buffer *out);
+[[nodiscard]] bool search_partial(const struct search_request *request,
+                                  const struct search_source *source, struct search_budget *budget,
+                                  struct buffer *out);
 /* Merges untrusted partial results, and writes the outcome as the only value of a newly begun
  * reply, possibly yielding meanwhile.  On failure it returns false and writes nothing.  A stored
  * reply holds both the RESP2 and the RESP3 form (reply_either). */
-MUST_USE bool search_merge(const struct search_request *request, const struct slice *partials,
-                           uint32_t count, struct search_budget *budget, struct reply *reply);
+[[nodiscard]] bool search_merge(const struct search_request *request, const struct slice *partials,
+                                uint32_t count, struct search_budget *budget, struct reply *reply);
 
 /* ── for cursors ─────────────────────────────────────────────────────────────────────────────── */
 
@@ -78,9 +78,9 @@ struct search_rows {
 
 /* Merges partial results like search_merge, but stores the rows in `out` for a cursor.  `out` must
  * be empty, and is left empty on failure. */
-MUST_USE bool search_merge_rows(const struct search_request *request, const struct slice *partials,
-                                uint32_t count, struct search_budget *budget,
-                                struct search_rows *out);
+[[nodiscard]] bool search_merge_rows(const struct search_request *request,
+                                     const struct slice *partials, uint32_t count,
+                                     struct search_budget *budget, struct search_rows *out);
 /* Appends a *page* of up to `count` rows starting at byte offset *at, and advances *at past them.
  * A page is the cursor id and the total as varints, followed by its rows.  The last page has cursor
  * id 0. */
@@ -88,5 +88,5 @@ void search_rows_page(const struct search_rows *rows, uint64_t cursor, uint32_t 
                       struct buffer *out);
 /* Writes an untrusted page from search_rows_page as the reply of FT.CURSOR READ.  On failure it
  * returns false and writes nothing. */
-MUST_USE bool search_rows_reply(struct slice page, struct search_budget *budget,
-                                struct reply *reply);
+[[nodiscard]] bool search_rows_reply(struct slice page, struct search_budget *budget,
+                                     struct reply *reply);

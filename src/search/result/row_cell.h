@@ -56,7 +56,7 @@ static inline bool cell_is_absent(struct cell cell)
 
 /* Converts a number cell, or a text cell that spells a number, to a double.  Returns false for any
  * other cell. */
-MUST_USE bool cell_to_number(struct cell cell, double *out);
+[[nodiscard]] bool cell_to_number(struct cell cell, double *out);
 /* Returns a cell's text.  A number is formatted into `room` as replies show it.  Other kinds give
  * the empty text. */
 struct slice cell_to_text(struct cell cell, char room[TEXT_DOUBLE_BYTES_MAX]);

@@ -20,7 +20,7 @@ struct sorter {
 };
 
 /* Returns true if the row sorts early enough to be kept.  Only the row's sort keys are read. */
-MUST_USE bool sorter_wants(struct sorter *sorter, const struct cell *row);
+[[nodiscard]] bool sorter_wants(struct sorter *sorter, const struct cell *row);
 /* Adds a copy of a row for which sorter_wants has returned true. */
 void sorter_add(struct sorter *sorter, const struct cell *row);
 /* Adds a row that was decoded from `encoded`, borrowing those bytes instead of copying them.

@@ -7,8 +7,8 @@
 
 #include "search/result/result.h"
 
-MUST_USE bool search_tags_partial(const struct search_request *request,
-                                  const struct search_source *source, struct search_budget *budget,
-                                  struct buffer *out);
-MUST_USE bool search_tags_merge(const struct slice *partials, uint32_t count,
-                                struct search_budget *budget, struct reply *reply);
+[[nodiscard]] bool search_tags_partial(const struct search_request *request,
+                                       const struct search_source *source,
+                                       struct search_budget *budget, struct buffer *out);
+[[nodiscard]] bool search_tags_merge(const struct slice *partials, uint32_t count,
+                                     struct search_budget *budget, struct reply *reply);

@@ -26,7 +26,7 @@ struct search_work {
 
 struct search_work search_work_begin(struct search_budget *budget);
 /* Frees the scratch memory of a search call.  Returns false if the call has failed. */
-MUST_USE bool search_work_end(struct search_work *work);
+[[nodiscard]] bool search_work_end(struct search_work *work);
 void search_work_fail(struct search_work *work, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 

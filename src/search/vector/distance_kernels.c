@@ -136,7 +136,7 @@ static ALWAYS_INLINE floats_4 widen_float16_4(bits_4 halves)
     }
 /* clang-format on */
 
-_Static_assert(SEARCH_DIMENSIONS_MAX <= INT32_MAX / (UINT8_MAX * UINT8_MAX), "a sum of bytes fits");
+static_assert(SEARCH_DIMENSIONS_MAX <= INT32_MAX / (UINT8_MAX * UINT8_MAX), "a sum of bytes fits");
 
 KERNELS(baseline, /* any processor */, NARROW_BYTES, FLOAT16_4, BFLOAT16_4);
 

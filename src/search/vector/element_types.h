@@ -4,7 +4,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/slice.h"
 
 #include <stdint.h>
@@ -33,7 +32,7 @@ static inline size_t element_bytes(enum vectors_type type)
 double element_read(enum vectors_type type, const void *vector, size_t at);
 /* Stores `number` as one element.  Float types round to nearest, ties to even, and overflow to
  * infinity.  Returns false if an integer type cannot hold the number exactly. */
-MUST_USE bool element_write(enum vectors_type type, double number, void *out);
+[[nodiscard]] bool element_write(enum vectors_type type, double number, void *out);
 bool elements_are_finite(enum vectors_type type, struct slice vector);
 
 /* Converts a finite half-precision number to a float.  No intermediate value is a subnormal float,

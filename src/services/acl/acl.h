@@ -61,11 +61,11 @@ void acl_follow_options(struct host *host);
 const struct acl_user *acl_user_of(const struct acl *acl, const struct conn_info *info);
 /* Logs the connection in as the named user.  Returns false, and records the failure, if the user is
  * unknown or off, or the password is wrong. */
-MUST_USE bool acl_log_in(struct host *host, struct conn *conn, struct slice name,
-                         struct slice password, uint64_t now_ms);
+[[nodiscard]] bool acl_log_in(struct host *host, struct conn *conn, struct slice name,
+                              struct slice password, uint64_t now_ms);
 /* Logs the connection in without a password, for a client that has proved its name with a
  * certificate.  Returns false if the user is unknown or off. */
-MUST_USE bool acl_log_in_named(struct host *host, struct conn *conn, struct slice name);
+[[nodiscard]] bool acl_log_in_named(struct host *host, struct conn *conn, struct slice name);
 /* Logs the connection out, so that it belongs to `default` like a new connection. */
 void acl_log_out(struct host *host, struct conn *conn);
 /* Returns true if the connection's user may read `key`, which includes its database prefix. */

@@ -46,8 +46,8 @@ struct acl_fan_out acl_fan_out_take(struct command_ctx *ctx);
 void acl_fan_out_pass_on(struct command_ctx *ctx, const struct acl_fan_out *copy);
 /* Returns true, with the reply in *out_reply, if the same command sent to another node has already
  * made this change.  The sender of `copy` then counts as answered. */
-MUST_USE bool acl_fan_out_is_done(struct command_ctx *ctx, const struct acl_fan_out *copy,
-                                  const struct acl_users *users, int64_t *out_reply);
+[[nodiscard]] bool acl_fan_out_is_done(struct command_ctx *ctx, const struct acl_fan_out *copy,
+                                       const struct acl_users *users, int64_t *out_reply);
 /* Remembers that the command has made a change with the result `users`, so that its duplicates from
  * other nodes get the same reply. */
 void acl_fan_out_remember(struct command_ctx *ctx, const struct acl_fan_out *copy,

@@ -4,7 +4,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "command/args.h"
 #include "network/server/server.h"
 
@@ -13,7 +12,7 @@
 bool admin_client_text_ok(struct slice text);
 /* Checks the characters and the length of a client name.  Returns false after replying with an
  * error. */
-MUST_USE bool admin_client_name_check(struct command_ctx *ctx, struct slice name);
+[[nodiscard]] bool admin_client_name_check(struct command_ctx *ctx, struct slice name);
 void admin_client_name_set(struct conn_info *info, struct slice name);
 bool admin_client_uses(const struct conn_info *info, const char *library);
 /* Appends the letters that CLIENT LIST shows as `flags`. */

@@ -25,8 +25,8 @@ void command_names_free(struct command_names *names);
 
 /* Gives the command that is now called `name` the name `new_name`, or hides it if that is empty.
  * Returns false, and appends the reason to `error`, if it cannot. */
-MUST_USE bool command_names_change(struct command_names *names, struct slice name,
-                                   struct slice new_name, struct buffer *error);
+[[nodiscard]] bool command_names_change(struct command_names *names, struct slice name,
+                                        struct slice new_name, struct buffer *error);
 
 /* Rewrites each word of a request that names a command, also inside commands that wrap others.  A
  * new name becomes the real one, and a name that was taken away becomes that of no command.  It

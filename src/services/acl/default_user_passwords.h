@@ -36,9 +36,9 @@ uint32_t acl_marked_forms(const struct acl *acl, const struct slice *rules, uint
 /* Applies rules to the user `default`, like acl_user_apply.  The rules may also remove the
  * passwords from requirepass and requirepass-also whose hashes are in `options`, which are then
  * revoked. */
-MUST_USE bool acl_default_apply(struct acl_users *users, const struct acl_reading *reading,
-                                const struct acl_words *options, const struct slice *words,
-                                uint32_t count, struct buffer *error);
+[[nodiscard]] bool acl_default_apply(struct acl_users *users, const struct acl_reading *reading,
+                                     const struct acl_words *options, const struct slice *words,
+                                     uint32_t count, struct buffer *error);
 
 /* Appends the password hashes that the rules of `default` must have once CONFIG SET has set these
  * names and values.  Appends nothing if the rules stay as they are. */
@@ -46,8 +46,8 @@ void acl_passwords_after(const struct acl *acl, const struct slice *pairs, uint3
                          struct buffer *out_hashes);
 /* Replaces the passwords of `default` with the concatenated `hashes`.  Returns false if they are
  * malformed. */
-MUST_USE bool acl_passwords_replace(struct acl_users *users, const struct acl_reading *reading,
-                                    struct slice hashes);
+[[nodiscard]] bool acl_passwords_replace(struct acl_users *users, const struct acl_reading *reading,
+                                         struct slice hashes);
 /* Proposes to the cluster that `default` gets exactly these password hashes, and answers the
  * command.  It runs on the cluster's leader, and is defined in cmd_acl_change.c. */
 void acl_passwords_propose(struct command_ctx *ctx, struct slice hashes);

@@ -34,8 +34,9 @@ struct acl_denial {
 /* Returns true if the user may run `call`, whose keys include their database prefixes; otherwise
  * fills *out_denial.  For EXEC, the queued commands are not checked.  `is_inner` says that `call`
  * is inside an EXEC, where WATCH has a version after each key. */
-MUST_USE bool acl_allows(const struct acl_table *table, const struct acl_user *user,
-                         const struct call *call, bool is_inner, struct acl_denial *out_denial);
+[[nodiscard]] bool acl_allows(const struct acl_table *table, const struct acl_user *user,
+                              const struct call *call, bool is_inner,
+                              struct acl_denial *out_denial);
 /* The fast path of the ACL check, for single-key commands whose arity is already checked.  Returns
  * true if the request is allowed, and false if acl_allows has to decide. */
 bool acl_allows_fast(const struct acl_table *table, const struct acl_user *user,

@@ -111,8 +111,8 @@ bool acl_name_is_good(struct slice name);
 /* Applies the rules in order; the words from "(" to ")" form one selector.  On failure it returns
  * false and leaves the user partly changed; `error` then names the bad rule, without its password,
  * and the reason. */
-MUST_USE bool acl_user_apply(struct acl_user *user, const struct acl_reading *reading,
-                             const struct slice *words, uint32_t count, struct buffer *error);
+[[nodiscard]] bool acl_user_apply(struct acl_user *user, const struct acl_reading *reading,
+                                  const struct slice *words, uint32_t count, struct buffer *error);
 /* Appends the rules that would turn a new user into this user, with a space before each rule. */
 void acl_user_write(const struct acl_user *user, struct buffer *out);
 /* These functions each append one part of a selector, as ACL GETUSER shows it. */

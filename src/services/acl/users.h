@@ -27,16 +27,16 @@ struct acl_users {
 
 /* Parses the text of an ACL file into *out.  On failure it returns false, leaves *out empty, and
  * writes "origin:line: reason" to `error`. */
-MUST_USE bool acl_users_read(struct acl_users *out, const struct acl_reading *reading,
-                             struct slice text, const char *origin, struct buffer *error);
+[[nodiscard]] bool acl_users_read(struct acl_users *out, const struct acl_reading *reading,
+                                  struct slice text, const char *origin, struct buffer *error);
 /* Parses a text that acl_users_write has produced; failures are as in acl_users_read.  *out shares
  * the unchanged users with `known`. */
-MUST_USE bool acl_users_read_stored(struct acl_users *out, const struct acl_table *table,
-                                    struct slice text, const struct acl_users *known,
-                                    struct buffer *error);
+[[nodiscard]] bool acl_users_read_stored(struct acl_users *out, const struct acl_table *table,
+                                         struct slice text, const struct acl_users *known,
+                                         struct buffer *error);
 /* Returns true if the users, whose text has `size` bytes, are within the limits; otherwise `error`
  * says why not.  Switching users off never exceeds a limit. */
-MUST_USE bool acl_users_fit(const struct acl_users *users, size_t size, struct buffer *error);
+[[nodiscard]] bool acl_users_fit(const struct acl_users *users, size_t size, struct buffer *error);
 void acl_users_write(const struct acl_users *users, struct buffer *out);
 void acl_users_free(struct acl_users *users);
 

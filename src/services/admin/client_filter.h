@@ -44,6 +44,6 @@ struct client_filter {
 
 /* Parses the filters that follow the subcommand, and adds them to *filter.  Returns false after
  * replying with an error. */
-MUST_USE bool client_filter_parse(struct command_ctx *ctx, struct client_filter *filter);
+[[nodiscard]] bool client_filter_parse(struct command_ctx *ctx, struct client_filter *filter);
 bool client_filter_matches(const struct client_filter *filter, const struct command_ctx *ctx,
                            const struct conn *conn);

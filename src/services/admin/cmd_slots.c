@@ -43,7 +43,8 @@ struct slot_map {
     uint8_t masters[MEMBERS_MAX]; /* of each member: whose replica it is; itself: a master */
     uint32_t partitions;          /* of these: */
     uint8_t owners[PARTITIONS_MAX];
-    struct node_set replicas[]; /* of each partition: the members that are one, and hold it */
+    /* For each partition, the members that are its replicas and hold its data. */
+    struct node_set replicas[] COUNTED_BY(partitions);
 };
 
 static struct slot_map *map_new(struct command_ctx *ctx);

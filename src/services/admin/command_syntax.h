@@ -15,7 +15,6 @@
 
 #include "base/slice.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { SYNTAX_NODES_MAX = 96 };

@@ -32,7 +32,6 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 
 /* How long to wait for a member's reply to CLUSTER REPORT.  A slower member does not count towards
  * any majority. */
@@ -60,6 +59,6 @@ void stop_notes_write(const struct stop_facts *facts, struct buffer *out);
 bool report_is_building(struct slice report, uint32_t first, uint32_t width, uint64_t newest_id);
 /* Finds the value of the named option in a node's report.  Returns false if the report does not
  * have it. */
-MUST_USE bool report_option(struct slice report, const char *name, struct slice *out_value);
+[[nodiscard]] bool report_option(struct slice report, const char *name, struct slice *out_value);
 /* Returns the digits of the named figure in a node's report, or an empty slice if it is missing. */
 struct slice report_figure(struct slice report, const char *name);

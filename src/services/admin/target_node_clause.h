@@ -42,11 +42,11 @@ struct on_plan {
 
 /* Decides on which nodes the command runs, and sets ctx's arguments to those that each node gets,
  * without the ON clause.  Returns false after replying with an error. */
-MUST_USE bool on_plan(struct command_ctx *ctx, struct on_plan *out);
+[[nodiscard]] bool on_plan(struct command_ctx *ctx, struct on_plan *out);
 /* Returns true if this node may run a command that another node has sent it, and false after
  * replying with an error.  ctx->command may be NULL, and ctx->caller is NULL before cluster version
  * 0.4. */
-MUST_USE bool on_admits(struct command_ctx *ctx);
+[[nodiscard]] bool on_admits(struct command_ctx *ctx);
 /* Writes the audit line of a command with an ON clause, on the node that is about to run it.
  * Returns the line's id, or 0 if the command is not audited. */
 uint32_t on_audit(const struct command_ctx *ctx);

@@ -17,6 +17,6 @@ enum { TOPCLIENTS_PART_WORDS = 2 };
 extern const struct slice topclients_part_words[TOPCLIENTS_PART_WORDS];
 
 /* Parses the arguments of TOPCLIENTS into *out.  Returns false after replying with an error. */
-MUST_USE bool topclients_parse(struct command_ctx *ctx, struct busiest_query *out);
+[[nodiscard]] bool topclients_parse(struct command_ctx *ctx, struct busiest_query *out);
 /* Appends this node's reply to TOPCLIENTS PART, in RESP3. */
 void topclients_part_write(struct host *host, struct buffer *out);

@@ -8,7 +8,6 @@
 #include "base/buffer.h"
 #include "db/command_context.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

@@ -54,8 +54,8 @@ bool catalog_attached_revision(struct slice argument, uint64_t *out);
 void catalog_append_unrevised(struct buffer *to, struct slice argument);
 /* Splits the first argument of EVALSHA or FCALL, to which source code was attached, into name,
  * SHA-1 and code.  `calls` is NULL outside a transaction.  Returns false if there is no code. */
-MUST_USE bool catalog_detach(const struct catalog_calls *calls, struct slice argument,
-                             struct catalog_function *out);
+[[nodiscard]] bool catalog_detach(const struct catalog_calls *calls, struct slice argument,
+                                  struct catalog_function *out);
 
 /* The state for attaching source code to a request's EVALSHA and FCALL calls, for a Raft group that
  * cannot read the stored scripts and functions.  The caller fills in the first four fields. */

@@ -13,7 +13,7 @@
 #include "db/overlay/remote_key_hooks.h"
 #include "services/catalog/inline_script_encoding.h"
 
-_Static_assert((int)CATALOG_CACHE_USE < CATALOG_TRANSACTIONS_KEY, "each table has a key");
+static_assert((int)CATALOG_CACHE_USE < CATALOG_TRANSACTIONS_KEY, "each table has a key");
 
 /* ── tables ──────────────────────────────────────────────────────────────────────────────────── */
 

@@ -31,8 +31,8 @@ struct words;
 
 /* Finds the script whose SHA-1 is the first argument of EVALSHA, or whose body a node has attached
  * to that argument.  Returns false if it is unknown; the caller then replies NOSCRIPT. */
-MUST_USE bool catalog_script(struct command_ctx *ctx, struct slice argument,
-                             char out_sha[CATALOG_SHA_DIGITS], struct slice *out_body);
+[[nodiscard]] bool catalog_script(struct command_ctx *ctx, struct slice argument,
+                                  char out_sha[CATALOG_SHA_DIGITS], struct slice *out_body);
 /* Adds a script that EVAL has compiled and is about to run to the script cache.  This is cheap if
  * the script is already known. */
 void catalog_note_script(struct command_ctx *ctx, const char sha[CATALOG_SHA_DIGITS],
@@ -60,14 +60,14 @@ struct catalog_function {
 };
 /* Finds the function that the first argument of FCALL names, among the stored libraries or in the
  * code that a node has attached to that argument.  Returns false if there is no such function. */
-MUST_USE bool catalog_function(struct command_ctx *ctx, struct slice argument,
-                               struct catalog_function *out);
+[[nodiscard]] bool catalog_function(struct command_ctx *ctx, struct slice argument,
+                                    struct catalog_function *out);
 
 enum catalog_kind { CATALOG_SCRIPT, CATALOG_FUNCTION };
 /* Finds a script or a function in this node's replica of partition 0, which stores them.  Returns
  * false if it is missing, or its memory is corrupt. */
-MUST_USE bool catalog_code(struct keyspace *keyspace, enum catalog_kind kind, struct slice name,
-                           struct catalog_function *out);
+[[nodiscard]] bool catalog_code(struct keyspace *keyspace, enum catalog_kind kind,
+                                struct slice name, struct catalog_function *out);
 /* Returns the revision number of the stored scripts and functions, which grows when code changes.
  * It is 0 until the first change at cluster version 0.4. */
 uint64_t catalog_revision(const struct command_ctx *ctx);

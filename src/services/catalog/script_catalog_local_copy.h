@@ -32,8 +32,8 @@ void catalog_copy_clear(struct catalog_copy *copy);
 
 /* Looks up a function by name or a script by SHA-1, ignoring case.  Returns false if it is not
  * cached. */
-MUST_USE bool catalog_copy_find(struct catalog_copy *copy, enum catalog_kind kind,
-                                struct slice name, struct catalog_copied *out);
+[[nodiscard]] bool catalog_copy_find(struct catalog_copy *copy, enum catalog_kind kind,
+                                     struct slice name, struct catalog_copied *out);
 /* Caches a function with its library's code, or a script.  For a script, `name` is ignored and the
  * SHA-1 is computed from `code`. */
 void catalog_copy_put(struct catalog_copy *copy, enum catalog_kind kind, struct slice name,

@@ -34,8 +34,8 @@ enum catalog_table {
 /* Opens one of the hidden keys that store scripts, functions and search indexes for reading.  A
  * missing key reads as empty. */
 void catalog_read(const struct command_ctx *ctx, enum catalog_table table, struct items *out);
-MUST_USE bool catalog_find(const struct command_ctx *ctx, enum catalog_table table,
-                           struct slice field, struct slice *out_value);
+[[nodiscard]] bool catalog_find(const struct command_ctx *ctx, enum catalog_table table,
+                                struct slice field, struct slice *out_value);
 uint64_t catalog_bytes(const struct command_ctx *ctx, enum catalog_table table);
 /* Sets a field of one of the hidden hashes that store scripts, functions and search indexes.
  * `field` and `value` must not point into that hash. */
@@ -46,12 +46,12 @@ void catalog_clear(struct command_ctx *ctx, enum catalog_table table);
 
 /* Finds a script from SCRIPT LOAD or EVAL.  `sha` is a plain SHA-1 in upper or lower case, with no
  * source code attached.  Returns false if the script is unknown. */
-MUST_USE bool catalog_find_script(const struct command_ctx *ctx, struct slice sha,
-                                  struct slice *out_body);
+[[nodiscard]] bool catalog_find_script(const struct command_ctx *ctx, struct slice sha,
+                                       struct slice *out_body);
 /* Finds a function by its name, in any case, and sets *out_library to its library's name.  Returns
  * false if there is no such function. */
-MUST_USE bool catalog_find_function(const struct command_ctx *ctx, struct slice name,
-                                    struct catalog_function *out, struct slice *out_library);
+[[nodiscard]] bool catalog_find_function(const struct command_ctx *ctx, struct slice name,
+                                         struct catalog_function *out, struct slice *out_library);
 /* Stores a script until SCRIPT FLUSH, as SCRIPT LOAD does.  The script leaves the evictable cache
  * if it was there. */
 void catalog_load_script(struct command_ctx *ctx, struct slice sha, struct slice body);
@@ -70,4 +70,4 @@ struct slice catalog_lower(struct buffer *to, struct slice name);
 void catalog_reply_error(struct command_ctx *ctx, struct buffer *error);
 /* Checks the optional SYNC or ASYNC of SCRIPT FLUSH and FUNCTION FLUSH.  Returns false after
  * replying with `error`. */
-MUST_USE bool catalog_flush_is_good(struct command_ctx *ctx, const char *error);
+[[nodiscard]] bool catalog_flush_is_good(struct command_ctx *ctx, const char *error);

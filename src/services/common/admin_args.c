@@ -3,6 +3,8 @@
  */
 #include "services/common/admin_args.h"
 
+#include <stdckdint.h>
+
 #include "base/assert.h"
 #include "base/limits.h"
 #include "base/text.h"
@@ -18,7 +20,7 @@ bool admin_timeout(struct command_ctx *ctx, uint32_t at, uint64_t *out_ms)
         return args_refuse(ctx, "ERR timeout is negative");
     }
     int64_t end_ms = 0;
-    if (__builtin_add_overflow(timeout_ms, (int64_t)ctx->now_ms, &end_ms)) {
+    if (ckd_add(&end_ms, timeout_ms, (int64_t)ctx->now_ms)) {
         return args_refuse(ctx, "ERR timeout is out of range");
     }
     *out_ms = (uint64_t)timeout_ms;

@@ -10,7 +10,6 @@
 
 #include "base/slice.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* An iterator over the arguments of one request, for secret_next.  Zero it to start at the first

@@ -11,6 +11,7 @@
 #pragma once
 
 #include "base/buffer.h"
+#include "base/compiler.h"
 #include "base/limits.h"
 #include "base/list.h"
 #include "base/slice.h"
@@ -85,7 +86,7 @@ struct topic {
     uint32_t nodes;
     enum topic_kind kind;
     uint32_t size;
-    char name[];
+    char name[] COUNTED_BY(size);
 };
 
 enum tracking_flag {

@@ -18,7 +18,7 @@ enum {
     KEY_BYTES = 3 * (1 + BUSIEST_TEXT_BYTES),
     WINDOW_MS_MIN = 1000,
 };
-_Static_assert(BUSIEST_TEXT_BYTES < 128, "the size of a text takes one byte");
+static_assert(BUSIEST_TEXT_BYTES < 128, "the size of a text takes one byte");
 
 enum busiest_figure { REQUESTS, BYTES_IN, BYTES_OUT, RUN_NS, FIGURES };
 
@@ -31,7 +31,7 @@ struct busiest_row {
      * activity, and that load as weight_of measures it. */
     uint64_t id, id_weight;
     uint32_t key_size;
-    char key[];
+    char key[] COUNTED_BY(key_size);
 };
 
 /* The load of one user or client as a node has reported it, or summed over several nodes. */

@@ -10,7 +10,7 @@
 const char *request_part_name(enum request_part part)
 {
     static const char *const names[] = { "queue", "forward", "disk", "majority", "run" };
-    _Static_assert(ARRAY_COUNT(names) == REQUEST_PARTS, "each part has a name");
+    static_assert(ARRAY_COUNT(names) == REQUEST_PARTS, "each part has a name");
     return names[part];
 }
 

@@ -13,7 +13,6 @@
 #include "base/slice.h"
 #include "services/meter/request_samples.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

@@ -9,8 +9,8 @@
 #include "services/host/host.h"
 #include "services/push/client_tracking.h"
 
-_Static_assert((int)TRACKER_BYTES < '{',
-               "its size follows a prefix, and must not seem a part of it");
+static_assert((int)TRACKER_BYTES < '{',
+              "its size follows a prefix, and must not seem a part of it");
 
 /* Returns true if a script has to carry its user's name.  In a transaction it always does, because
  * an unrestricted user may lose permissions before EXEC. */

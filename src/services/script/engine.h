@@ -21,7 +21,6 @@
 #include "base/slice.h"
 #include "services/common/script_sha.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct command_ctx;
@@ -90,7 +89,8 @@ const char *script_flag_name(uint32_t bit);
 
 /* Returns true if the script compiles and its shebang line is valid.  Otherwise appends the reason
  * to `error`. */
-MUST_USE bool script_check(struct script_engine *engine, struct slice body, struct buffer *error);
+[[nodiscard]] bool script_check(struct script_engine *engine, struct slice body,
+                                struct buffer *error);
 
 struct script_function {
     struct slice name;
@@ -106,7 +106,7 @@ struct script_library {
     struct slice name;
     /* The number of functions, which is at least 1. */
     uint32_t count;
-    struct script_function functions[];
+    struct script_function functions[] COUNTED_BY(count);
 };
 
 /* Runs the code of a library ("#!lua name=x ...") and returns the functions that it registers, or
@@ -123,8 +123,8 @@ bool script_may_pause(const struct script_engine *engine);
 struct script_paused *script_pause(struct script_engine *engine);
 /* Resumes a paused script, and takes ownership of `paused`.  Returns false if the script will stop
  * when its command returns: because of `must_stop`, a kill, corrupt memory or a deleted user. */
-MUST_USE bool script_resume(struct script_engine *engine, struct script_paused *paused,
-                            bool must_stop);
+[[nodiscard]] bool script_resume(struct script_engine *engine, struct script_paused *paused,
+                                 bool must_stop);
 
 /* These free the compiled scripts and the compiled libraries, respectively.  That only saves
  * memory, and does not affect results. */

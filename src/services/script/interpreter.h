@@ -226,11 +226,11 @@ static inline void script_push_text(lua_State *lua, struct slice text)
 
 /* Runs `task` in a protected call, with `argument` as light userdata.  Returns false if it has
  * raised an error, which is appended to `error`, or was stopped, for the reason in run->stop. */
-MUST_USE bool interpreter_call(struct script_engine *engine, struct script_run *run,
-                               lua_CFunction task, void *argument, struct buffer *error);
+[[nodiscard]] bool interpreter_call(struct script_engine *engine, struct script_run *run,
+                                    lua_CFunction task, void *argument, struct buffer *error);
 /* Compiles source code, never bytecode, and pushes the resulting function.  On failure it pushes
  * Lua's error message and returns false. */
-MUST_USE bool script_compile(lua_State *lua, struct slice code, const char *chunk_name);
+[[nodiscard]] bool script_compile(lua_State *lua, struct slice code, const char *chunk_name);
 
 /* Stops the running script for the reason `why`, unless it has a reason already.  This function
  * does not return. */
@@ -271,8 +271,8 @@ static inline void script_work_unknown(struct script_engine *engine, lua_State *
 
 /* These check the limits without raising a Lua error, for places where none is allowed.  They
  * return false if the script has to stop. */
-MUST_USE bool script_may_go_on(struct script_engine *engine, uint64_t bytes);
-MUST_USE static inline bool script_may_work(struct script_engine *engine, size_t bytes)
+[[nodiscard]] bool script_may_go_on(struct script_engine *engine, uint64_t bytes);
+[[nodiscard]] static inline bool script_may_work(struct script_engine *engine, size_t bytes)
 {
     engine->allowance -= (int64_t)bytes;
     return LIKELY(engine->allowance >= 0) || script_may_go_on(engine, 0);

@@ -28,7 +28,7 @@ enum {
     WHITE_BITS = 3,
 };
 
-_Thread_local struct script_engine *overrides_engine;
+thread_local struct script_engine *overrides_engine;
 
 /* ── Lua's internal structures ───────────────────────────────────────────────────────────────── */
 
@@ -69,7 +69,7 @@ struct lua_thread {
     const struct lua_frame *frame;
 };
 
-_Static_assert(LUA_VERSION_NUM == 501, "the structs above are those of Lua 5.1");
+static_assert(LUA_VERSION_NUM == 501, "the structs above are those of Lua 5.1");
 
 /* These declare Lua's internal functions, and then the replacements under the names that the
  * linker's --wrap looks for. */

@@ -21,13 +21,12 @@
 #pragma once
 
 #include <lua.h>
-#include <stdbool.h>
 
 struct script_engine;
 
 /* The engine whose script runs on this thread, or NULL.  It is needed because two of the four Lua
  * functions that minidb replaces get no Lua state as an argument. */
-extern _Thread_local struct script_engine *overrides_engine;
+extern thread_local struct script_engine *overrides_engine;
 
 /* Returns true if the running C function was called as a Lua statement, so that its result is
  * discarded. */

@@ -19,8 +19,8 @@ struct shebang {
     struct slice code;
 };
 
-MUST_USE bool shebang_of_script(struct slice body, struct shebang *out, struct buffer *error);
-MUST_USE bool shebang_of_library(struct slice code, struct shebang *out, struct buffer *error);
+[[nodiscard]] bool shebang_of_script(struct slice body, struct shebang *out, struct buffer *error);
+[[nodiscard]] bool shebang_of_library(struct slice code, struct shebang *out, struct buffer *error);
 
 /* Returns the script flag with this name, or 0 if there is none. */
 uint32_t shebang_flag(struct slice name);

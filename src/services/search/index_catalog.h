@@ -15,8 +15,8 @@
 struct index_definition index_catalog_get(const struct command_ctx *ctx, struct slice name);
 /* Finds the definition of the named index, resolving an alias.  Returns false if there is no such
  * index. */
-MUST_USE bool index_catalog_find(const struct command_ctx *ctx, struct slice name,
-                                 struct index_definition *out);
+[[nodiscard]] bool index_catalog_find(const struct command_ctx *ctx, struct slice name,
+                                      struct index_definition *out);
 /* Returns the parsed schema of the named index or alias, which the caller frees.  Returns NULL
  * after replying with an error. */
 struct search_schema *index_catalog_schema(const struct command_ctx *ctx, struct slice name);
@@ -28,7 +28,8 @@ struct index_counts index_catalog_counts(const struct command_ctx *ctx);
 
 /* Returns true if the limits on stored index definitions allow one of `bytes` that replaces one of
  * `replaced_bytes`.  Otherwise replies with an error. */
-MUST_USE bool index_catalog_admits(struct command_ctx *ctx, size_t bytes, size_t replaced_bytes);
+[[nodiscard]] bool index_catalog_admits(struct command_ctx *ctx, size_t bytes,
+                                        size_t replaced_bytes);
 /* Stores the definition of an index or alias.  `definition.packed` must not point into the stored
  * definitions. */
 void index_catalog_set(struct command_ctx *ctx, struct index_definition definition);

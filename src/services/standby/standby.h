@@ -108,7 +108,7 @@ static inline bool standby_hides(const struct kv *kv, const struct command *comm
 }
 /* Checks a STANDBY APPLY, and advances the standby's recorded position in the source's changes.
  * Returns true if it did, and then has not replied yet; otherwise it has replied. */
-MUST_USE bool standby_advance(struct command_ctx *ctx);
+[[nodiscard]] bool standby_advance(struct command_ctx *ctx);
 
 extern const char standby_read_only[];
 extern const char standby_loading[];

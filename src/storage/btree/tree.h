@@ -30,7 +30,6 @@
 #include "base/limits.h"
 #include "base/slice.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {
@@ -203,10 +202,10 @@ uint64_t tree_bytes(const struct tree *tree);
 uint64_t tree_memory(const struct tree *tree);
 
 /* Looks up (order, key) in a TREE_SORTED tree.  Returns false if there is no such item. */
-MUST_USE bool tree_find(const struct tree *tree, uint64_t order, struct slice key,
-                        struct tree_item *out_item);
-MUST_USE bool tree_find_lazily(const struct tree *tree, uint64_t order, struct slice key,
-                               struct tree_item *out_item);
+[[nodiscard]] bool tree_find(const struct tree *tree, uint64_t order, struct slice key,
+                             struct tree_item *out_item);
+[[nodiscard]] bool tree_find_lazily(const struct tree *tree, uint64_t order, struct slice key,
+                                    struct tree_item *out_item);
 /* The most lookups in one call of tree_prefetch, which prefetches the nodes that the lookups will
  * need, so that their cache misses overlap. */
 enum { TREE_PREFETCH_MAX = 32 };
@@ -222,8 +221,9 @@ void tree_prefetch(const struct tree_wanted *wanted, uint32_t count);
 /* Returns the number of items that sort before (order, key), which need not be in the tree. */
 uint64_t tree_rank(const struct tree *tree, uint64_t order, struct slice key);
 /* Finds the item at a 0-based rank.  Returns false if the rank is past the end. */
-MUST_USE bool tree_at(const struct tree *tree, uint64_t rank, struct tree_item *out_item);
-MUST_USE bool tree_at_lazily(const struct tree *tree, uint64_t rank, struct tree_item *out_item);
+[[nodiscard]] bool tree_at(const struct tree *tree, uint64_t rank, struct tree_item *out_item);
+[[nodiscard]] bool tree_at_lazily(const struct tree *tree, uint64_t rank,
+                                  struct tree_item *out_item);
 
 enum { TREE_DEPTH_MAX = 16 };
 /* An iterator that moves over a tree's items in either direction.  The tree must not change while
@@ -242,11 +242,11 @@ struct tree_walk {
 /* Positions the iterator on the item at `rank`; it has ended if there is no such item.  tree_next
  * and tree_previous both return the current item, and then step in their direction. */
 void tree_walk_begin(struct tree_walk *walk, const struct tree *tree, uint64_t rank);
-MUST_USE bool tree_next(struct tree_walk *walk, struct tree_item *out_item);
+[[nodiscard]] bool tree_next(struct tree_walk *walk, struct tree_item *out_item);
 /* Reads the keys of up to `max` items, moving forward.  Returns how many it read, which is 0 at the
  * end. */
 uint32_t tree_next_keys(struct tree_walk *walk, uint32_t max, struct slice *out_keys);
-MUST_USE bool tree_previous(struct tree_walk *walk, struct tree_item *out_item);
+[[nodiscard]] bool tree_previous(struct tree_walk *walk, struct tree_item *out_item);
 
 /* Skips a shared subtree while two copy-on-write versions of a tree are compared.  If both
  * iterators are at the start of the same node, moves them past it and the shared siblings that

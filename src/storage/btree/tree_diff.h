@@ -36,7 +36,7 @@ void tree_diff_begin(struct tree_diff *diff, const struct tree *old, const struc
 void tree_diff_seek_old(struct tree_diff *diff, const struct tree *old, uint64_t rank);
 /* Finds the next difference, or returns false if there are no more.  Long values are reported as
  * different unless they are the same block. */
-MUST_USE bool tree_diff_next(struct tree_diff *diff, struct tree_difference *out);
+[[nodiscard]] bool tree_diff_next(struct tree_diff *diff, struct tree_difference *out);
 /* Verifies the checksums of a difference's long strings.  Returns false if the old and the new
  * value turn out to be equal. */
 bool tree_difference_check(const struct tree_difference *difference);

@@ -11,8 +11,8 @@
 #include "storage/btree/tree_leaf.h"
 #include "storage/kv/kv_entry.h"
 
-_Static_assert(sizeof(struct tree_inner) + TREE_BRANCHES * sizeof(struct tree_branch) <= 2048,
-               "a full inner node takes 2 KiB");
+static_assert(sizeof(struct tree_inner) + TREE_BRANCHES * sizeof(struct tree_branch) <= 2048,
+              "a full inner node takes 2 KiB");
 
 /* A temporary array of branches taken out of inner nodes, with the totals of their subtrees. */
 struct strip {

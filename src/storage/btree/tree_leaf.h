@@ -73,8 +73,8 @@ uint64_t tree_leaf_order(const struct tree_leaf *leaf);
 uint32_t tree_leaf_place(const struct tree_leaf *leaf, uint64_t order, uint32_t guess);
 /* Finds the index at which (order, key) is or belongs in a TREE_SORTED leaf.  Returns true if the
  * item exists, and then sets *out_offset.  The search is fast if `guess` is close to the result. */
-MUST_USE bool tree_leaf_find(const struct tree_leaf *leaf, uint64_t order, struct slice key,
-                             uint32_t guess, uint32_t *out_at, uint32_t *out_offset);
+[[nodiscard]] bool tree_leaf_find(const struct tree_leaf *leaf, uint64_t order, struct slice key,
+                                  uint32_t guess, uint32_t *out_at, uint32_t *out_offset);
 /* Returns how full the leaf is, in bytes, as if each key size and value size were stored at its
  * maximum width. */
 static inline uint32_t tree_leaf_weight(const struct tree_leaf *leaf)
@@ -85,12 +85,12 @@ static inline uint32_t tree_leaf_weight(const struct tree_leaf *leaf)
 
 /* Overwrites item `at`, at `offset`, in an unshared leaf.  Returns false, and changes nothing, if
  * the size of the key or the value differs. */
-MUST_USE bool tree_leaf_replace(struct tree_leaf *leaf, uint32_t at, uint32_t offset,
-                                const struct tree_item *item);
+[[nodiscard]] bool tree_leaf_replace(struct tree_leaf *leaf, uint32_t at, uint32_t offset,
+                                     const struct tree_item *item);
 /* Replaces `removed` items at index `at` with `item` (or nothing, if NULL), in place in an unshared
  * leaf.  Returns false if the leaf would have to be reallocated, split or removed. */
-MUST_USE bool tree_leaf_change(struct tree_leaf *leaf, uint32_t at, uint32_t removed,
-                               const struct tree_item *item);
+[[nodiscard]] bool tree_leaf_change(struct tree_leaf *leaf, uint32_t at, uint32_t removed,
+                                    const struct tree_item *item);
 
 /* Returns a new leaf with one item.  The functions that build leaves are in tree_leaf_build.c. */
 struct tree_node *tree_leaf_new(struct tree_heap *heap, enum tree_kind kind,

@@ -5,7 +5,7 @@
 
 enum { SLOTS = 2 * KEY_USES_MAX };
 
-_Static_assert(SLOTS <= UINT16_MAX && PARTITIONS_MAX <= UINT16_MAX, "both fit 16 bits");
+static_assert(SLOTS <= UINT16_MAX && PARTITIONS_MAX <= UINT16_MAX, "both fit 16 bits");
 
 void key_uses_add(struct key_uses *uses, uint32_t partition, uint64_t hash)
 {

@@ -11,7 +11,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { KV_BUCKET_SLOTS = 7 };
@@ -21,7 +20,7 @@ struct kv_bucket {
     uint64_t slots[KV_BUCKET_SLOTS];
 };
 
-_Static_assert(sizeof(struct kv_bucket) == 64, "a bucket is a cache line");
+static_assert(sizeof(struct kv_bucket) == 64, "a bucket is a cache line");
 
 #define KV_BYTES_LOW UINT64_C(0x0001010101010101)
 #define KV_BYTES_HIGH UINT64_C(0x0080808080808080)

@@ -62,4 +62,4 @@ struct kv *kv_of_large(const struct items_large *large);
 uint64_t kv_take_corrupt_ranges(struct kv *kv);
 
 /* Reports that `what` is corrupt in memory and cannot be repaired, and aborts the process. */
-NORETURN COLD void kv_beyond_mending(const char *what);
+[[noreturn]] COLD void kv_beyond_mending(const char *what);

@@ -19,9 +19,9 @@ enum { DATA_BYTES_MASK = (1 << 24) - 1 };
 static const uint64_t HINTS =
     KV_U48_MAX | (uint64_t)(KV_ENTRY_STAMPED | KV_ENTRY_MARKS | KV_ENTRY_USES) << 48;
 
-_Static_assert(COLD_VALUE_BYTES_MAX <= (int)KV_CONTENTS_BYTES &&
-                   COLD_VALUE_ITEMS_MAX <= (int)KV_CONTENTS_ITEMS,
-               "the contents of a cold value depend on no salt");
+static_assert(COLD_VALUE_BYTES_MAX <= (int)KV_CONTENTS_BYTES &&
+                  COLD_VALUE_ITEMS_MAX <= (int)KV_CONTENTS_ITEMS,
+              "the contents of a cold value depend on no salt");
 
 struct kv_stub kv_stub_of(const struct kv_entry *stub)
 {

@@ -57,4 +57,4 @@ struct kv_entry *kv_stub_new(const struct kv_entry *entry);
 /* Returns whether an entry that was read from disk matches the version and hashes in `stub`, which
  * has stood in for it in memory.  If so, the entry inherits the stub's usage and expiry
  * bookkeeping. */
-MUST_USE bool kv_stub_accepts(const struct kv_entry *stub, struct kv_entry *entry);
+[[nodiscard]] bool kv_stub_accepts(const struct kv_entry *stub, struct kv_entry *entry);

@@ -15,7 +15,7 @@ enum {
 
 /* The value of kv->main_database while every database has a complete secondary table. */
 enum { NO_DATABASE = UINT16_MAX };
-_Static_assert(DATABASE_CATALOG < UINT16_MAX, "kv->main_database holds every database");
+static_assert(DATABASE_CATALOG < UINT16_MAX, "kv->main_database holds every database");
 
 struct secondary {
     uint32_t database;

@@ -19,7 +19,7 @@ enum {
     NODE_BYTES_MIN = 64,
 };
 
-_Thread_local uint64_t kv_unread_at;
+thread_local uint64_t kv_unread_at;
 
 /* ── creating and freeing ────────────────────────────────────────────────────────────────────── */
 

@@ -56,7 +56,7 @@ void kv_file_unref(struct kv_file *file);
 
 /* The count of failed checksums (seals_broken) just after this thread last failed to read a value
  * from disk.  It tells such a failure from memory corruption. */
-extern _Thread_local uint64_t kv_unread_at;
+extern thread_local uint64_t kv_unread_at;
 
 /* Statistics of a partition's values in memory and on disk.  Sizes are measured by
  * kv_entry_data_bytes. */

@@ -12,8 +12,8 @@
 #include "storage/kv/kv_shared_long_string.h"
 #include "storage/values/items_large_value.h"
 
-_Static_assert(KV_INLINE_VALUE_MAX <= UINT16_MAX, "inline sizes have at most two bytes");
-_Static_assert(sizeof(void *) == sizeof(uint64_t), "a word holds a pointer");
+static_assert(KV_INLINE_VALUE_MAX <= UINT16_MAX, "inline sizes have at most two bytes");
+static_assert(sizeof(void *) == sizeof(uint64_t), "a word holds a pointer");
 
 static void plan_finish(struct kv_entry_plan *plan);
 static void plan_write(const struct kv_entry_plan *plan, struct kv_entry *entry);

@@ -67,7 +67,7 @@ enum {
     KV_ENTRY_LAYOUT = KV_ENTRY_KEY_WIDTH | KV_ENTRY_VALUE_FORM | KV_ENTRY_EXPIRES | KV_ENTRY_SHARED,
 };
 
-_Static_assert(KV_TYPES <= 14, "entries have room for codes up to 13");
+static_assert(KV_TYPES <= 14, "entries have room for codes up to 13");
 
 enum {
     KV_STAMP_SHIFT = 22,
@@ -276,11 +276,11 @@ struct kv_entry *kv_entry_new(const struct kv_entry_plan *plan);
 void kv_entry_free(struct kv_entry *entry);
 /* The hot path of kv_entry_overwrite: only the value's text differs from the entry's in size or
  * bytes, and everything else of the layout is the same.  Adds to *text_bytes what it grew by. */
-MUST_USE bool kv_entry_patch(struct kv_entry *entry, const struct kv_entry_plan *plan,
-                             uint64_t *text_bytes);
+[[nodiscard]] bool kv_entry_patch(struct kv_entry *entry, const struct kv_entry_plan *plan,
+                                  uint64_t *text_bytes);
 /* Overwrites in place when the plan rounds to the same size and does not borrow from the entry
  * (or is nothing but the entry itself with another expiry and version). */
-MUST_USE bool kv_entry_overwrite(struct kv_entry *entry, const struct kv_entry_plan *plan);
+[[nodiscard]] bool kv_entry_overwrite(struct kv_entry *entry, const struct kv_entry_plan *plan);
 
 /* It has no stamp then. */
 void kv_entry_set_version(struct kv_entry *entry, uint64_t version);

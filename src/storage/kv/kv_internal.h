@@ -208,7 +208,8 @@ void kv_databases_clear(struct kv *kv);
 
 /* To be called before the key's entry changes; old == NULL: the key does not exist yet.  True when
  * a view has taken `old` over: then it must be neither changed nor freed. */
-MUST_USE bool kv_views_keep(struct kv *kv, struct slice key, uint64_t hash, struct kv_entry *old);
+[[nodiscard]] bool kv_views_keep(struct kv *kv, struct slice key, uint64_t hash,
+                                 struct kv_entry *old);
 /* Each view that has yet to show this saved entry could read it from its file. */
 bool kv_views_can_read(const struct kv *kv, const struct kv_entry *entry, uint64_t hash);
 /* All views that read the live table go on with `table`, which has taken over its contents;

@@ -15,14 +15,12 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/database_set.h"
 #include "base/limits.h"
 #include "base/slice.h"
 #include "storage/kv/change_listeners.h"
 #include "storage/kv/database_counts.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct kv;
@@ -130,8 +128,8 @@ void kv_put_raw(struct kv *kv, struct slice key, uint64_t hash, struct slice val
                 uint64_t expire_ms, uint64_t version);
 /* Writes over part of the text of an existing entry where it is, or behind its end.  False: the
  * value is short, or has no room for that, and kv_put_raw has to do it.  No listener is told. */
-MUST_USE bool kv_overwrite(struct kv *kv, struct slice key, uint64_t hash, size_t offset,
-                           struct slice part, uint64_t version);
+[[nodiscard]] bool kv_overwrite(struct kv *kv, struct slice key, uint64_t hash, size_t offset,
+                                struct slice part, uint64_t version);
 /* The key becomes the text of `from` (NULL: an empty one) with `part` written over it, and zeros up
  * to there; it gets its expiry, too.  `from` is the key's entry, here or below an overlay. */
 void kv_write(struct kv *kv, struct slice key, uint64_t hash, const struct kv_entry *from,
@@ -141,8 +139,8 @@ void kv_write(struct kv *kv, struct slice key, uint64_t hash, const struct kv_en
  * false: the key has no such pages. */
 void kv_put_blank(struct kv *kv, struct slice key, uint64_t hash, size_t size, uint64_t expire_ms,
                   uint64_t version);
-MUST_USE bool kv_fill(struct kv *kv, struct slice key, uint64_t hash, size_t offset,
-                      struct slice pages, uint64_t version);
+[[nodiscard]] bool kv_fill(struct kv *kv, struct slice key, uint64_t hash, size_t offset,
+                           struct slice pages, uint64_t version);
 /* As kv_put in an overlay, in constant time, of a long text that lies in the spool. */
 void kv_put_spooled(struct kv *kv, struct slice key, uint64_t hash, struct spool *spool,
                     struct slice value, uint64_t expire_ms, uint64_t version);

@@ -27,8 +27,8 @@ enum {
     DIRECTORY_SLACK = 16, /* the directory doubles while it is below this plus count / 64 */
 };
 
-_Static_assert(KV_DEPTH_MAX + KV_HOME_BITS <= 32, "32 bits of a hash determine its home");
-_Static_assert(KV_HOME_BITS + 3 <= 16, "a tag determines the home");
+static_assert(KV_DEPTH_MAX + KV_HOME_BITS <= 32, "32 bits of a hash determine its home");
+static_assert(KV_HOME_BITS + 3 <= 16, "a tag determines the home");
 
 /* Slots taken out of a segment. */
 struct loose {

@@ -59,7 +59,7 @@ struct kv_segment {
     struct kv_bucket parity; /* exclusive or of how all buckets differ from an empty one */
 };
 
-_Static_assert(sizeof(struct kv_segment) == 128, "a cache line for lookups, and the parity");
+static_assert(sizeof(struct kv_segment) == 128, "a cache line for lookups, and the parity");
 
 struct kv_table {
     struct kv_segment **directory; /* 1 << depth places; segments owned */

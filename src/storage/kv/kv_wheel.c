@@ -22,13 +22,13 @@ enum {
     CHUNK_BYTES_MAX = 1024,
 };
 
-_Static_assert(DIGIT_BITS *(LEVELS - 1) <= TIME_BITS, "an item's time is exact within its slot");
+static_assert(DIGIT_BITS * (LEVELS - 1) <= TIME_BITS, "an item's time is exact within its slot");
 
 struct chunk {
     struct chunk *next;
     uint32_t count;
     uint32_t capacity;
-    uint64_t items[]; /* hash << 32 | retry << 31 | low 31 bits of time */
+    uint64_t items[] COUNTED_BY(capacity); /* hash << 32 | retry << 31 | low 31 bits of time */
 };
 
 struct kv_wheel {

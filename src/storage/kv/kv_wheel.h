@@ -19,7 +19,6 @@
 
 #include "base/compiler.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct kv_wheel;

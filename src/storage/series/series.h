@@ -91,14 +91,14 @@ struct series_label {
 /* Returns the encoded labels, in the order in which they were given.  Names may repeat. */
 struct slice series_labels(const struct series *series);
 /* Takes the next label from wire_of(series_labels()).  Returns false at the end. */
-MUST_USE bool series_label_next(struct wire *labels, struct series_label *out);
+[[nodiscard]] bool series_label_next(struct wire *labels, struct series_label *out);
 uint32_t series_labels_count(struct slice labels);
 /* Appends a label to encoded labels.  Returns false if a filter could not name it. */
-MUST_USE bool series_label_append(struct buffer *labels, struct series_label label);
+[[nodiscard]] bool series_label_append(struct buffer *labels, struct series_label label);
 /* Replaces all labels.  They may take up to SERIES_LABELS_BYTES_MAX. */
 void series_set_labels(struct series *series, struct slice labels);
 
 /* Finds the name of the series that is compacted into this one.  Returns false if there is none. */
-MUST_USE bool series_source(const struct series *series, struct slice *out_name);
+[[nodiscard]] bool series_source(const struct series *series, struct slice *out_name);
 /* Sets that name, or removes it if `name` is NULL. */
 void series_set_source(const struct series *series, const struct slice *name);

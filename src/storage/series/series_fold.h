@@ -31,7 +31,7 @@ enum series_aggregator {
 
 /* Returns the name in lower case. */
 const char *series_aggregator_name(enum series_aggregator aggregator);
-MUST_USE bool series_aggregator_find(struct slice name, enum series_aggregator *out);
+[[nodiscard]] bool series_aggregator_find(struct slice name, enum series_aggregator *out);
 
 /* The times from `start` to just before `end`.  A bucket that would begin before 0 is shorter. */
 struct series_bucket {

@@ -29,11 +29,12 @@ struct series_rule {
 
 uint32_t series_rules_count(const struct series *series);
 /* Reads the rule at a position that counts from 0.  Returns false if there is none. */
-MUST_USE bool series_rule_at(const struct series *series, uint32_t position,
-                             struct series_rule *out);
+[[nodiscard]] bool series_rule_at(const struct series *series, uint32_t position,
+                                  struct series_rule *out);
 bool series_rule_is_valid(const struct series_rule *rule);
 /* Gives the sample that the open bucket has so far.  Returns false if it has none. */
-MUST_USE bool series_rule_open_bucket(const struct series_rule *rule, struct series_sample *out);
+[[nodiscard]] bool series_rule_open_bucket(const struct series_rule *rule,
+                                           struct series_sample *out);
 /* Stores a valid rule at its place, or else after all others.  Its destination must not point into
  * the series. */
 void series_rule_put(const struct series *series, const struct series_rule *rule);
@@ -56,9 +57,9 @@ struct series_links {
 struct series_links series_links_of(struct slice encoded);
 bool series_links_are_valid(struct slice encoded);
 /* Takes the next rule from `links`.  Returns false at the end. */
-MUST_USE bool series_links_next(struct series_links *links, struct series_rule *out);
-MUST_USE bool series_links_find(struct series_links links, struct slice destination,
-                                struct series_rule *out);
+[[nodiscard]] bool series_links_next(struct series_links *links, struct series_rule *out);
+[[nodiscard]] bool series_links_find(struct series_links links, struct slice destination,
+                                     struct series_rule *out);
 /* Begins encoded links, to which rules can be added.  `source` may be NULL. */
 void series_links_begin(struct buffer *out, const struct slice *source);
 void series_links_add(struct buffer *out, const struct series_rule *rule);

@@ -33,10 +33,10 @@ struct series_cursor {
 void series_cursor_begin(struct series_cursor *cursor, const struct series *series, uint64_t from,
                          uint64_t to, bool is_reverse);
 /* Replaces the batch by the next, which has at least one sample.  Returns false at the end. */
-MUST_USE bool series_cursor_fill(struct series_cursor *cursor);
+[[nodiscard]] bool series_cursor_fill(struct series_cursor *cursor);
 
-MUST_USE static inline bool series_cursor_next(struct series_cursor *cursor,
-                                               struct series_sample *out)
+[[nodiscard]] static inline bool series_cursor_next(struct series_cursor *cursor,
+                                                    struct series_sample *out)
 {
     if (cursor->at == cursor->batch.count && !series_cursor_fill(cursor)) {
         return false;
@@ -47,7 +47,7 @@ MUST_USE static inline bool series_cursor_next(struct series_cursor *cursor,
 }
 
 /* Finds the newest sample.  Returns false if there is none. */
-MUST_USE bool series_last(const struct series *series, struct series_sample *out);
+[[nodiscard]] bool series_last(const struct series *series, struct series_sample *out);
 uint64_t series_count(const struct series *series);
 /* Returns the number of chunks, which are the first rows of `ranked`. */
 uint64_t series_chunks_count(const struct series *series);

@@ -59,12 +59,12 @@ struct client {
     };
 };
 
-_Static_assert(2 * VARINT_BYTES_MAX + SESSION_CLIENTS_MAX * CLIENT_BYTES_MAX +
-                       SESSION_CLIENTS_ANSWERS_MAX <=
-                   SESSION_CLIENTS_BYTES_MAX,
-               "covers the encoding");
-_Static_assert(SESSION_CLIENTS_LONG_BYTES_MAX < (1 << 21) - 1, "sizes fit");
-_Static_assert((SESSION_CLIENTS_MAX & (SESSION_CLIENTS_MAX - 1)) == 0, "slots are a power of two");
+static_assert(2 * VARINT_BYTES_MAX + SESSION_CLIENTS_MAX * CLIENT_BYTES_MAX +
+                      SESSION_CLIENTS_ANSWERS_MAX <=
+                  SESSION_CLIENTS_BYTES_MAX,
+              "covers the encoding");
+static_assert(SESSION_CLIENTS_LONG_BYTES_MAX < (1 << 21) - 1, "sizes fit");
+static_assert((SESSION_CLIENTS_MAX & (SESSION_CLIENTS_MAX - 1)) == 0, "slots are a power of two");
 
 /* ── entries ─────────────────────────────────────────────────────────────────────────────────── */
 

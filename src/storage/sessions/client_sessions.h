@@ -34,7 +34,6 @@
 #include "base/limits.h"
 #include "base/slice.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct entry;
@@ -112,13 +111,13 @@ bool client_write_of(const struct entry *entry, struct client_write *out);
 void clients_deinit(struct clients *clients);
 /* Looks up whether a client's numbered write is new or a duplicate.  Only for SESSION_DONE it sets
  * *out_answer to the stored reply, which is valid until the table changes. */
-MUST_USE enum session_answer clients_look(const struct clients *clients,
-                                          const struct client_write *write,
-                                          struct slice *out_answer);
+[[nodiscard]] enum session_answer clients_look(const struct clients *clients,
+                                               const struct client_write *write,
+                                               struct slice *out_answer);
 /* Looks up whether a write is new or a duplicate by the client's name and sequence number alone,
  * without comparing the request's digest. */
-MUST_USE enum session_answer clients_look_number(const struct clients *clients, uint64_t name,
-                                                 uint64_t seq, struct slice *out_answer);
+[[nodiscard]] enum session_answer clients_look_number(const struct clients *clients, uint64_t name,
+                                                      uint64_t seq, struct slice *out_answer);
 /* Records that the write was executed, with a copy of its RESP3 reply.  Call it only if
  * clients_look returned SESSION_NEW. */
 void clients_note(struct clients *clients, const struct client_write *write, struct slice answer);
@@ -133,4 +132,5 @@ size_t clients_memory(const struct clients *clients);
 void clients_encode(const struct clients *clients, struct buffer *to);
 /* Decodes untrusted bytes into an empty table, and returns the address after them.  Returns NULL if
  * they are malformed; the table is then undefined, and must be freed with clients_deinit. */
-MUST_USE const char *clients_decode(struct clients *clients, const char *from, const char *end);
+[[nodiscard]] const char *clients_decode(struct clients *clients, const char *from,
+                                         const char *end);

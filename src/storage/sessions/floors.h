@@ -15,7 +15,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The value of numbered_write.partition for an ordinary write, whose low-water mark applies to its

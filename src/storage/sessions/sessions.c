@@ -18,6 +18,8 @@
  */
 #include "storage/sessions/sessions.h"
 
+#include <stdckdint.h>
+
 #include "base/array.h"
 #include "base/assert.h"
 #include "base/endian.h"
@@ -62,12 +64,12 @@ struct session {
     uint32_t bytes, long_bytes; /* of the answers kept */
 };
 
-_Static_assert(SESSION_COST >= 8 + 8 + 3 * VARINT_BYTES_MAX, "covers a session's encoding");
-_Static_assert(RESULT_COST >= VARINT_BYTES_MAX + 4, "covers a result's encoding");
-_Static_assert(SESSIONS_LONG_BYTES_MAX < 1 << 28, "the varint of its size has four bytes");
-_Static_assert(SESSION_COST + SESSION_RESULTS_MAX * RESULT_COST + SESSION_BYTES_MAX <
-                   SESSIONS_BYTES_MAX / 2,
-               "one session never fills everything");
+static_assert(SESSION_COST >= 8 + 8 + 3 * VARINT_BYTES_MAX, "covers a session's encoding");
+static_assert(RESULT_COST >= VARINT_BYTES_MAX + 4, "covers a result's encoding");
+static_assert(SESSIONS_LONG_BYTES_MAX < 1 << 28, "the varint of its size has four bytes");
+static_assert(SESSION_COST + SESSION_RESULTS_MAX * RESULT_COST + SESSION_BYTES_MAX <
+                  SESSIONS_BYTES_MAX / 2,
+              "one session never fills everything");
 
 static void note(struct sessions *sessions, struct kv *kv, const struct entry *entry,
                  struct slice reply);
@@ -567,7 +569,7 @@ static const char *result_decode(struct sessions *sessions, struct session *sess
     uint64_t seq = 0;
     from = varint_read_only(from, end, &distance);
     from = varint_read_only(from, end, &size);
-    if (from == NULL || __builtin_add_overflow(*lowest, distance, &seq)) {
+    if (from == NULL || ckd_add(&seq, *lowest, distance)) {
         return NULL;
     }
     if (session->count > 0 && *lowest == 0) {

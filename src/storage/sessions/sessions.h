@@ -37,12 +37,10 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 #include "base/limits.h"
 #include "base/slice.h"
 #include "storage/sessions/client_sessions.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define SESSION_REPLY_TOO_LARGE                                                                    \
@@ -69,9 +67,9 @@ size_t sessions_memory(const struct sessions *sessions);
 
 /* For an entry with an origin.  *out_reply is written with SESSION_DONE only; valid until sessions
  * change. */
-MUST_USE enum session_answer sessions_look_entry(const struct sessions *sessions,
-                                                 const struct entry *entry,
-                                                 struct slice *out_reply);
+[[nodiscard]] enum session_answer sessions_look_entry(const struct sessions *sessions,
+                                                      const struct entry *entry,
+                                                      struct slice *out_reply);
 /* It was run and answered `reply` (RESP3 bytes, copied).  Only after SESSION_NEW.  `kv` is the
  * partition's; with NULL answers that make way are lost. */
 void sessions_note_entry(struct sessions *sessions, struct kv *kv, const struct entry *entry,
@@ -92,8 +90,9 @@ struct sessions_wanted {
 void sessions_prefetch(const struct sessions_wanted *wanted, uint32_t count);
 
 /* The same two for a node's write, without FEATURE_LONG_ANSWERS. */
-MUST_USE enum session_answer sessions_look(const struct sessions *sessions, uint64_t node,
-                                           uint64_t boot, uint64_t seq, struct slice *out_reply);
+[[nodiscard]] enum session_answer sessions_look(const struct sessions *sessions, uint64_t node,
+                                                uint64_t boot, uint64_t seq,
+                                                struct slice *out_reply);
 /* The entry at `index` was run and answered `reply` (RESP3 bytes, copied).  Only for what
  * sessions_look just called SESSION_NEW; floor <= seq (entry_decode sees to that). */
 void sessions_note(struct sessions *sessions, uint64_t index, uint64_t node, uint64_t boot,
@@ -106,6 +105,6 @@ struct slice sessions_answer_to_log(struct slice reply, uint8_t cluster_version)
 /* Appends the one encoding of these contents. */
 void sessions_encode(const struct sessions *sessions, struct buffer *to);
 /* Replaces the contents.  Untrusted bytes: false, and empty, when they are no encoding. */
-MUST_USE bool sessions_decode(struct sessions *sessions, struct slice bytes);
+[[nodiscard]] bool sessions_decode(struct sessions *sessions, struct slice bytes);
 /* Of the encoding: equal on two replicas when their contents are. */
 uint64_t sessions_digest(const struct sessions *sessions);

@@ -19,7 +19,6 @@
 #include "base/compiler.h"
 #include "base/limits.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct kv;

@@ -104,8 +104,8 @@ struct cold_page {
 
 /* Returns true if the key's value must first be requested from disk, and then adds it to
  * page->keys.  Returns false if the caller should use the key now. */
-MUST_USE bool cold_page_begin(struct cold_page *page, const struct keyspace *keyspace,
-                              uint32_t partition, struct slice key);
+[[nodiscard]] bool cold_page_begin(struct cold_page *page, const struct keyspace *keyspace,
+                                   uint32_t partition, struct slice key);
 void cold_page_add(struct cold_page *page, const struct keyspace *keyspace, uint32_t partition,
                    struct slice key);
 /* Returns whether the read-ahead window is full.  Values beyond that limit might be unloaded again

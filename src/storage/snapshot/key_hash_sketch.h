@@ -21,7 +21,6 @@
 
 #include "base/buffer.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The state of encoding a sketch of hashes.  It starts zeroed. */

@@ -11,11 +11,9 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/limits.h"
 #include "base/slice.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct buffer;
@@ -118,8 +116,8 @@ struct snapshot_report {
 
 /* Lists snapshot files, sorted by (group, index descending), into a mem_alloc'd array the caller
  * frees; temporary files left by a crash are removed when `clean`.  < 0: -errno. */
-MUST_USE int64_t snapshot_list(struct io *io, const char *dir, bool clean,
-                               struct snapshot_file **out_files);
+[[nodiscard]] int64_t snapshot_list(struct io *io, const char *dir, bool clean,
+                                    struct snapshot_file **out_files);
 /* Reads and verifies one file; with kv != NULL also loads it into that empty kv (which is left in
  * an undefined state unless GOOD: free it).  With out_aux != NULL its aux replaces that buffer's
  * contents (likewise, unless GOOD it means nothing).  `identity` 0 accepts any. */

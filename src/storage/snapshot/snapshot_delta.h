@@ -26,7 +26,6 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 #include "storage/kv/kv_store.h"
 
 struct delta_giver;
@@ -36,12 +35,13 @@ struct delta_giver *delta_giver_new(uint64_t hash_seed);
 void delta_giver_free(struct delta_giver *giver);
 /* Appends untrusted bytes to the receiver's sketch of key hashes, before the first
  * delta_giver_step.  Returns false if the sketch would be too large. */
-MUST_USE bool delta_giver_outline(struct delta_giver *giver, uint64_t since, struct slice more);
+[[nodiscard]] bool delta_giver_outline(struct delta_giver *giver, uint64_t since,
+                                       struct slice more);
 /* Reads the next part of `view`, the sender's point-in-time view of the partition, which must be
  * the same in every call.  Appends changed entries to *block, counting them in *entries, and
  * deletions to *gone.  Returns false after the last step. */
-MUST_USE bool delta_giver_step(struct delta_giver *giver, struct kv_view *view,
-                               struct buffer *block, uint32_t *entries, struct buffer *gone);
+[[nodiscard]] bool delta_giver_step(struct delta_giver *giver, struct kv_view *view,
+                                    struct buffer *block, uint32_t *entries, struct buffer *gone);
 /* Returns the digest of the whole partition from which the delta was made.  It is valid after the
  * last delta_giver_step. */
 uint64_t delta_giver_digest(const struct delta_giver *giver);
@@ -57,16 +57,16 @@ void delta_taker_free(struct delta_taker *taker);
 /* Copies the next batch of the outdated partition's keys, and appends a compact sketch of their
  * hashes, for the delta's sender, to *outline.  Returns false when copying is finished and the
  * sender's blocks may be loaded. */
-MUST_USE bool delta_taker_copy(struct delta_taker *taker, struct buffer *outline);
+[[nodiscard]] bool delta_taker_copy(struct delta_taker *taker, struct buffer *outline);
 /* Appends untrusted bytes to the list of deleted keys that arrives with the delta.  Returns false
  * if the list would be too long. */
-MUST_USE bool delta_taker_gone(struct delta_taker *taker, struct slice more);
+[[nodiscard]] bool delta_taker_gone(struct delta_taker *taker, struct slice more);
 
 enum delta_check { DELTA_GOES_ON, DELTA_SAME, DELTA_DIFFERS };
 /* Once the whole delta has arrived, runs one step of applying its deletions to the receiver's copy
  * of the partition, and comparing that with the sender's digest.  Repeat it while it returns
  * DELTA_GOES_ON. */
-MUST_USE enum delta_check delta_taker_check(struct delta_taker *taker, uint64_t digest);
+[[nodiscard]] enum delta_check delta_taker_check(struct delta_taker *taker, uint64_t digest);
 /* Returns the size that the blocks of a whole snapshot would have had.  It is valid after
  * delta_taker_check has returned DELTA_SAME. */
 uint64_t delta_taker_whole_bytes(const struct delta_taker *taker);

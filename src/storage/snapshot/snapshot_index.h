@@ -10,10 +10,8 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/slice.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct snapshot_span {
@@ -39,7 +37,8 @@ struct snapshot_index {
 
 /* Indexes the file's next block, whose entries begin at `offset`.  Returns false if they are
  * malformed or not in hash order. */
-MUST_USE bool snapshot_index_add(struct snapshot_index *index, struct slice body, uint64_t offset);
+[[nodiscard]] bool snapshot_index_add(struct snapshot_index *index, struct slice body,
+                                      uint64_t offset);
 /* Releases the index's unused capacity, after the last block was added. */
 void snapshot_index_trim(struct snapshot_index *index);
 void snapshot_index_free(struct snapshot_index *index);

@@ -56,10 +56,11 @@ uint32_t bloom_bytes(const struct bloom *bloom);
 
 /* ── creating a filter from untrusted numbers ────────────────────────────────────────────────── */
 
-MUST_USE bool bloom_set_rules(struct bloom *bloom, const struct bloom_rules *rules);
+[[nodiscard]] bool bloom_set_rules(struct bloom *bloom, const struct bloom_rules *rules);
 /* Appends an empty layer that counts `items` as added.  Returns false if its parameters are
  * invalid, or if the filter would be too large. */
-MUST_USE bool bloom_add_layer(struct bloom *bloom, const struct bloom_shape *shape, uint64_t items);
+[[nodiscard]] bool bloom_add_layer(struct bloom *bloom, const struct bloom_shape *shape,
+                                   uint64_t items);
 /* Frees all layers, which leaves the filter uninitialised. */
 void bloom_clear(struct bloom *bloom);
 void bloom_share(struct bloom *blank, const struct bloom *from);
@@ -71,7 +72,7 @@ bool bloom_defrag(struct items_large *large, struct mover *mover, uint64_t *offs
  * (docs/internals/FORMAT-DISK.md).  A failed read returns false and leaves the filter
  * uninitialised. */
 void bloom_header_write(const struct bloom *bloom, struct buffer *out);
-MUST_USE bool bloom_header_read(struct bloom *blank, struct slice header);
+[[nodiscard]] bool bloom_header_read(struct bloom *blank, struct slice header);
 
 /* ── items: both add the number of bits that they look at to *steps ──────────────────────────── */
 
@@ -90,7 +91,8 @@ uint32_t bloom_layer_at(const struct bloom *bloom, uint64_t offset);
 size_t bloom_read(const struct bloom *bloom, uint64_t offset, size_t size, struct buffer *out);
 /* Overwrites bitmap bytes at `offset`; with `is_sparse`, zeros allocate no pages.  Returns false,
  * and writes nothing, if the bytes are not within one layer. */
-MUST_USE bool bloom_write(struct bloom *bloom, uint64_t offset, struct slice bytes, bool is_sparse);
+[[nodiscard]] bool bloom_write(struct bloom *bloom, uint64_t offset, struct slice bytes,
+                               bool is_sparse);
 
 /* Returns the run of consecutive pages that starts at the rank-th allocated page, up to about
  * `size_max` bytes.  `rank` must be less than bloom->pages. */

@@ -23,7 +23,7 @@ struct bloom_record {
 
 /* Decodes the next record.  Returns false at the end of the input, or if it is malformed, which
  * sets in->has_failed. */
-MUST_USE bool bloom_record_next(struct wire *in, struct bloom_record *out);
+[[nodiscard]] bool bloom_record_next(struct wire *in, struct bloom_record *out);
 /* Records a change of the filter, and must be called after each one.  An uncommitted change
  * (`is_over_overlay`) goes into the filter's history, from which it is logged.  Any other goes into
  * heap->journal, for change listeners. */

@@ -9,6 +9,7 @@
 #include "base/murmur.h"
 
 #include <float.h>
+#include <stdckdint.h>
 
 /* Redis rounds ln 2 and its square to 15 digits.  The rounding must be copied, because it decides
  * the number of hashes at rates like 1/8. */
@@ -101,7 +102,7 @@ bool bloom_shape_next(const struct bloom_rules *rules, const struct bloom_shape 
 {
     uint64_t capacity = 0;
     return (rules->options & BLOOM_NONSCALING) == 0 &&
-           !__builtin_mul_overflow(last->capacity, rules->expansion, &capacity) &&
+           !ckd_mul(&capacity, last->capacity, rules->expansion) &&
            shape_make(rules, capacity, last->rate * rules->tightening, out);
 }
 

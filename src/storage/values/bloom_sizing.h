@@ -63,15 +63,16 @@ struct bloom_hash {
 };
 
 /* These return whether filter or layer parameters from an untrusted source are valid. */
-MUST_USE bool bloom_rules_are_good(const struct bloom_rules *rules);
-MUST_USE bool bloom_shape_is_good(const struct bloom_rules *rules, const struct bloom_shape *shape);
+[[nodiscard]] bool bloom_rules_are_good(const struct bloom_rules *rules);
+[[nodiscard]] bool bloom_shape_is_good(const struct bloom_rules *rules,
+                                       const struct bloom_shape *shape);
 
 /* Computes the parameters of a filter's first layer.  Returns false if the layer would be too
  * large, or its false positive rate too small. */
-MUST_USE bool bloom_shape_first(const struct bloom_rules *rules, uint64_t capacity, double rate,
-                                struct bloom_shape *out);
-MUST_USE bool bloom_shape_next(const struct bloom_rules *rules, const struct bloom_shape *last,
-                               struct bloom_shape *out);
+[[nodiscard]] bool bloom_shape_first(const struct bloom_rules *rules, uint64_t capacity,
+                                     double rate, struct bloom_shape *out);
+[[nodiscard]] bool bloom_shape_next(const struct bloom_rules *rules, const struct bloom_shape *last,
+                                    struct bloom_shape *out);
 
 struct bloom_hash bloom_hash(const struct bloom_rules *rules, struct slice item);
 

@@ -23,5 +23,5 @@ uint64_t rows_count(const struct items_large *large);
 uint64_t rows_bytes(const struct items_large *large);
 uint32_t rows_write(const struct items_large *large, uint64_t rank, size_t bytes_target,
                     struct buffer *out);
-MUST_USE bool rows_check(enum kv_type type, struct slice piece);
+[[nodiscard]] bool rows_check(enum kv_type type, struct slice piece);
 void rows_read(struct items_large *large, struct slice piece);

@@ -3,6 +3,8 @@
  */
 #include "storage/values/cms.h"
 
+#include <stdckdint.h>
+
 #include "base/compare.h"
 #include "base/murmur.h"
 #include "storage/values/sketch_encoding.h"
@@ -64,8 +66,7 @@ uint32_t cms_increment(struct sketch *sketch, struct slice item, uint64_t increm
 static ALWAYS_INLINE bool accumulate(int64_t *sum, uint64_t number, int64_t weight)
 {
     int64_t product = 0;
-    return __builtin_mul_overflow(number, weight, &product) ||
-           __builtin_add_overflow(*sum, product, sum);
+    return ckd_mul(&product, number, weight) || ckd_add(sum, *sum, product);
 }
 
 static bool sum_page(struct sketch *sum, const struct cms_term *terms, uint32_t count,

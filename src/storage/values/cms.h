@@ -45,4 +45,4 @@ struct cms_term {
 };
 /* Fills a new sketch with the weighted sum of others that have its width and depth.  Returns false,
  * and leaves it incomplete, if a sum is negative or too large. */
-MUST_USE bool cms_sum(struct sketch *sum, const struct cms_term *terms, uint32_t count);
+[[nodiscard]] bool cms_sum(struct sketch *sum, const struct cms_term *terms, uint32_t count);

@@ -85,4 +85,4 @@ void cuckoo_compact(struct sketch *sketch);
 size_t cuckoo_read(const struct sketch *sketch, uint64_t offset, size_t size_max,
                    struct buffer *out);
 /* Overwrites cells with an untrusted chunk.  Returns false if it is empty or does not fit. */
-MUST_USE bool cuckoo_write(struct sketch *sketch, uint64_t offset, struct slice chunk);
+[[nodiscard]] bool cuckoo_write(struct sketch *sketch, uint64_t offset, struct slice chunk);

@@ -26,13 +26,11 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/scan_cursor.h"
 #include "base/slice.h"
 #include "storage/btree/tree.h"
 #include "storage/kv/kv_store.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {
@@ -107,14 +105,15 @@ uint64_t items_first_expiry(const struct items *items);
 /* Returns an upper bound for the total size of all members and values. */
 uint64_t items_bytes(const struct items *items);
 /* Looks up a member of a hash, set or sorted set.  Returns false if it does not exist. */
-MUST_USE bool items_find(const struct items *items, struct slice member, struct item *out_item);
+[[nodiscard]] bool items_find(const struct items *items, struct slice member,
+                              struct item *out_item);
 /* Finds the item at a 0-based rank.  Returns false if the rank is past the end. */
-MUST_USE bool items_at(const struct items *items, uint64_t rank, struct item *out_item);
+[[nodiscard]] bool items_at(const struct items *items, uint64_t rank, struct item *out_item);
 /* These work like items_find and items_at, but leave the checksums of long strings for the caller
  * to verify (storage/btree/tree.h). */
-MUST_USE bool items_find_lazily(const struct items *items, struct slice member,
-                                struct item *out_item);
-MUST_USE bool items_at_lazily(const struct items *items, uint64_t rank, struct item *out_item);
+[[nodiscard]] bool items_find_lazily(const struct items *items, struct slice member,
+                                     struct item *out_item);
+[[nodiscard]] bool items_at_lazily(const struct items *items, uint64_t rank, struct item *out_item);
 /* Returns how many members of a sorted set sort before (score, member), which need not exist.  With
  * an empty member, that is the number of lower scores. */
 uint64_t items_rank(const struct items *items, double score, struct slice member);
@@ -142,8 +141,8 @@ struct items_walk {
 /* Positions the iterator so that items_next returns the item at `rank`, and items_previous the item
  * before it. */
 void items_walk_begin(struct items_walk *walk, const struct items *items, uint64_t rank);
-MUST_USE bool items_next(struct items_walk *walk, struct item *out_item);
-MUST_USE bool items_previous(struct items_walk *walk, struct item *out_item);
+[[nodiscard]] bool items_next(struct items_walk *walk, struct item *out_item);
+[[nodiscard]] bool items_previous(struct items_walk *walk, struct item *out_item);
 /* Reads up to `max` elements of a list or set, moving forward.  Returns how many it read, which is
  * 0 at the end. */
 uint32_t items_next_elements(struct items_walk *walk, uint32_t max, struct slice *out);

@@ -19,7 +19,6 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 #include "storage/values/items_large_value.h"
 
 enum { ITEMS_LENT_MAX = EFFECTS_BYTES_MAX / TREE_LONG_BYTES };
@@ -33,10 +32,10 @@ struct items_lent {
 
 /* These implement value_ops.diff and value_ops.apply_diff for collections and row-based types.
  * Long strings are added to `lent` instead of being copied, unless that is NULL. */
-MUST_USE bool items_diff(const struct items_large *from, const struct items_large *to,
-                         size_t size_max, struct items_lent *lent, struct buffer *out);
-MUST_USE bool items_apply_diff(struct items_large *large, struct slice text);
+[[nodiscard]] bool items_diff(const struct items_large *from, const struct items_large *to,
+                              size_t size_max, struct items_lent *lent, struct buffer *out);
+[[nodiscard]] bool items_apply_diff(struct items_large *large, struct slice text);
 /* Applies an untrusted diff to a large value of any type; `lent` may be NULL.  Returns false if the
  * diff is malformed or leaves the value empty, and the value may then only be freed. */
-MUST_USE bool items_change_apply(struct items_large *large, struct slice text,
-                                 const struct items_lent *lent);
+[[nodiscard]] bool items_change_apply(struct items_large *large, struct slice text,
+                                      const struct items_lent *lent);

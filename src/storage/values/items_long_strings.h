@@ -31,8 +31,8 @@ static inline bool items_long_is_part(struct slice text)
 enum long_read { LONG_MALFORMED, LONG_MORE, LONG_WHOLE };
 /* Reads one untrusted part of a long item into the heap.  After it returns LONG_WHOLE, the caller
  * may insert the item with items_long_put. */
-MUST_USE enum long_read items_long_read(struct tree_heap *heap, enum kv_type type,
-                                        struct slice part);
+[[nodiscard]] enum long_read items_long_read(struct tree_heap *heap, enum kv_type type,
+                                             struct slice part);
 /* Adds the long item, whose parts have all been read, to the value after its existing items. */
 void items_long_put(struct items_large *large, struct slice last_part);
 /* Discards the parts of a long item that have been read so far. */

@@ -45,7 +45,7 @@ const char *packed_find(enum kv_type type, struct slice text, struct slice membe
                         uint32_t *out_rank);
 /* Returns whether untrusted bytes are a valid packed encoding for this type: at least one item, no
  * trailing bytes, and for a sorted set the right order. */
-MUST_USE bool packed_is_good(enum kv_type type, struct slice text);
+[[nodiscard]] bool packed_is_good(enum kv_type type, struct slice text);
 
 /* Compares two sorted set items by score, and then by the member's bytes.  The result is negative,
  * 0 or positive, like that of memcmp. */

@@ -17,6 +17,8 @@
  */
 #pragma once
 
+#include <stdckdint.h>
+
 #include "storage/values/items_large_value.h"
 #include "storage/values/sparse_array.h"
 
@@ -98,7 +100,7 @@ bool sketch_is_whole(const struct sketch *sketch);
 static inline uint64_t sketch_product(uint64_t one, uint64_t other)
 {
     uint64_t product = 0;
-    return __builtin_mul_overflow(one, other, &product) ? UINT64_MAX : product;
+    return ckd_mul(&product, one, other) ? UINT64_MAX : product;
 }
 
 enum sketch_verdict { SKETCH_FITS, SKETCH_INVALID, SKETCH_TOO_LARGE };
@@ -110,7 +112,7 @@ enum sketch_verdict sketch_judge(const struct sketch_kind *kind, const void *hea
 /* Gives a blank or a whole sketch an untrusted header, and the arrays that follow from it.  An
  * array that keeps its number and size keeps its cells; any other begins with zeros.  Pointers to
  * arrays become invalid.  Unless the header fits, nothing changes. */
-MUST_USE enum sketch_verdict sketch_shape(struct sketch *sketch, const void *header);
+[[nodiscard]] enum sketch_verdict sketch_shape(struct sketch *sketch, const void *header);
 
 /* Returns the logical size of all arrays, including pages that are not allocated. */
 uint64_t sketch_bytes(const struct sketch *sketch);

@@ -18,7 +18,7 @@
 
 /* Decodes the next record.  Returns false at the end of the input, or if it is malformed, which
  * sets in->has_failed. */
-MUST_USE bool sketch_record_next(struct wire *in, struct sketch_record *out);
+[[nodiscard]] bool sketch_record_next(struct wire *in, struct sketch_record *out);
 /* Records a change of the sketch, and must be called after each one, unless the sketch is new.
  * `is_over_overlay` says that the change is uncommitted. */
 void sketch_note(struct sketch *sketch, bool is_over_overlay, const struct sketch_record *record);

@@ -29,10 +29,10 @@ struct page {
     uint32_t seals[SPARSE_PAGE_LINES];
     unsigned char bytes[];
 };
-_Static_assert(sizeof(struct page) == LINE_BYTES, "the lines of a page are cache lines");
+static_assert(sizeof(struct page) == LINE_BYTES, "the lines of a page are cache lines");
 
 struct branch {
-    _Alignas(LINE_BYTES) struct sparse_node node;
+    alignas(LINE_BYTES) struct sparse_node node;
     /* The node's height in the radix tree.  At level 1 its children are pages. */
     uint32_t level;
     /* The number of allocated pages in this subtree. */
@@ -45,7 +45,7 @@ struct branch {
     struct sparse_node *children[FANOUT];
 };
 
-static const _Alignas(LINE_BYTES) char zeros[PAGE_BYTES];
+static const alignas(LINE_BYTES) char zeros[PAGE_BYTES];
 
 static struct page *as_page(struct sparse_node *node)
 {

@@ -106,7 +106,7 @@ void stream_set_head(struct items_large *stream, const struct stream_head *head)
 {
     const uint64_t words[] = { head->last.ms,         head->last.seq, head->max_deleted.ms,
                                head->max_deleted.seq, head->added,    head->numbers };
-    _Static_assert(sizeof(words) == STREAM_HEAD_BYTES, "as stream_head reads it");
+    static_assert(sizeof(words) == STREAM_HEAD_BYTES, "as stream_head reads it");
     struct tree_item row = {
         .order = stream_order(0, STREAM_HEAD),
         .key = { "", 0 },

@@ -21,7 +21,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "storage/values/items_large_value.h"
 
 struct stream_id {
@@ -96,11 +95,11 @@ struct stream_walk {
     struct slice names;
 };
 void stream_walk_begin(struct stream_walk *walk, const struct items_large *stream, uint64_t rank);
-MUST_USE bool stream_next(struct stream_walk *walk, struct stream_entry *out);
-MUST_USE bool stream_previous(struct stream_walk *walk, struct stream_entry *out);
+[[nodiscard]] bool stream_next(struct stream_walk *walk, struct stream_entry *out);
+[[nodiscard]] bool stream_previous(struct stream_walk *walk, struct stream_entry *out);
 /* Works like stream_next, but returns only the entry's id.  The stream's consumer groups may be
  * changed between calls. */
-MUST_USE bool stream_next_id(struct stream_walk *walk, struct stream_id *out);
+[[nodiscard]] bool stream_next_id(struct stream_walk *walk, struct stream_id *out);
 void stream_entry_next(struct stream_entry *entry, struct slice *out_name, struct slice *out_value);
 
 /* Appends an entry, whose id must be higher than the stream's last id.  `words` has `fields` pairs
@@ -184,12 +183,12 @@ struct stream_names {
     uint64_t left;
 };
 void stream_groups(const struct items_large *stream, struct stream_names *out);
-MUST_USE bool stream_groups_next(struct stream_names *names, struct slice *out_name,
-                                 struct stream_group *out);
+[[nodiscard]] bool stream_groups_next(struct stream_names *names, struct slice *out_name,
+                                      struct stream_group *out);
 void stream_consumers(const struct items_large *stream, const struct stream_group *group,
                       struct stream_names *out);
-MUST_USE bool stream_consumers_next(struct stream_names *names, struct slice *out_name,
-                                    struct stream_consumer *out);
+[[nodiscard]] bool stream_consumers_next(struct stream_names *names, struct slice *out_name,
+                                         struct stream_consumer *out);
 
 /* Counts the pending entries with ids from `from` on that belong to the consumer `owner`, or to the
  * whole group if `owner` is 0. */
@@ -229,5 +228,5 @@ bool stream_pending_delete(struct items_large *stream, const struct stream_group
  * on. */
 void stream_deliveries(struct items_large *stream, struct stream_group *group,
                        struct stream_names *out);
-MUST_USE bool stream_deliveries_next(struct stream_names *names, struct stream_id *out_id,
-                                     uint64_t *out_delivered_ms);
+[[nodiscard]] bool stream_deliveries_next(struct stream_names *names, struct stream_id *out_id,
+                                          uint64_t *out_delivered_ms);

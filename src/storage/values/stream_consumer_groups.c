@@ -135,7 +135,7 @@ void stream_group_put(struct items_large *stream, struct slice name, struct stre
     group->number = group->number == 0 ? stream_new_number(stream) : group->number;
     const uint64_t words[] = { group->number, group->last.ms, group->last.seq,
                                (uint64_t)group->read };
-    _Static_assert(sizeof(words) == STREAM_GROUP_BYTES, "as group_of reads it");
+    static_assert(sizeof(words) == STREAM_GROUP_BYTES, "as group_of reads it");
     put(stream, stream_order(0, STREAM_GROUPS), name, slice_make(words, sizeof(words)));
 }
 
@@ -219,7 +219,7 @@ void stream_consumer_put(struct items_large *stream, const struct stream_group *
     }
     const uint64_t words[] = { consumer->number, (uint64_t)consumer->seen_ms,
                                (uint64_t)consumer->active_ms };
-    _Static_assert(sizeof(words) == STREAM_CONSUMER_BYTES, "as consumer_of reads it");
+    static_assert(sizeof(words) == STREAM_CONSUMER_BYTES, "as consumer_of reads it");
     put(stream, stream_order(group->number, STREAM_CONSUMERS), name,
         slice_make(words, sizeof(words)));
 }

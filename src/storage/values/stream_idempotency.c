@@ -96,7 +96,7 @@ bool stream_idmp_get(const struct items_large *stream, struct stream_idmp *out)
 void stream_idmp_set(struct items_large *stream, const struct stream_idmp *idmp)
 {
     const uint64_t words[] = { idmp->duration_s, idmp->size, idmp->added, idmp->duplicates };
-    _Static_assert(sizeof(words) == STREAM_IDMP_BYTES, "as stream_idmp_get reads it");
+    static_assert(sizeof(words) == STREAM_IDMP_BYTES, "as stream_idmp_get reads it");
     put(stream, IDMP_SETTINGS, nothing, slice_make(words, sizeof(words)));
 }
 

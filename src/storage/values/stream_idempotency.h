@@ -11,7 +11,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "storage/values/stream.h"
 
 struct stream_idmp {
@@ -28,8 +27,8 @@ void stream_idmp_set(struct items_large *stream, const struct stream_idmp *idmp)
 
 /* Checks whether the producer has already added an entry with this idempotent id.  If so, it stores
  * that entry's id in *out, counts a duplicate and returns true. */
-MUST_USE bool stream_idmp_repeat(struct items_large *stream, struct slice producer,
-                                 struct slice iid, uint64_t now_ms, struct stream_id *out);
+[[nodiscard]] bool stream_idmp_repeat(struct items_large *stream, struct slice producer,
+                                      struct slice iid, uint64_t now_ms, struct stream_id *out);
 /* Records that the entry `id` was added under a new idempotent id of the producer. */
 void stream_idmp_add(struct items_large *stream, struct slice producer, struct slice iid,
                      uint64_t now_ms, struct stream_id id);

@@ -41,5 +41,5 @@ static inline void history_note(struct value_history **history, struct tree_heap
 bool history_descends(const struct value_history *from, const struct value_history *to);
 /* Appends the records of those changes.  Returns false if `to` does not descend from `from`, or if
  * `out` would exceed `size_max`. */
-MUST_USE bool history_diff(const struct value_history *from, const struct value_history *to,
-                           size_t size_max, struct buffer *out);
+[[nodiscard]] bool history_diff(const struct value_history *from, const struct value_history *to,
+                                size_t size_max, struct buffer *out);

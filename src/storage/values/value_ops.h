@@ -106,7 +106,7 @@ static inline const struct value_ops *value_ops_of(enum kv_type type)
 
 /* Validates untrusted bytes as a chunk of a large value if `is_piece` is true, and otherwise as a
  * packed value. */
-MUST_USE bool value_is_good(enum kv_type type, bool is_piece, struct slice text);
+[[nodiscard]] bool value_is_good(enum kv_type type, bool is_piece, struct slice text);
 /* Returns the first type whose feature includes this command opcode, or KV_STRING if there is
  * none. */
 enum kv_type type_of_opcode(uint32_t opcode);

@@ -308,7 +308,7 @@ uint64_t aof_record_end(struct aof *aof, size_t body_size, enum aof_type type, u
     struct aof_frame frame = {
         .body_crc = crc32c(0, at + AOF_RECORD_HEADER_BYTES, body_size),
         .body_size = (uint32_t)body_size,
-        .type = (uint8_t)type,
+        .type = type,
         .flags = more ? AOF_FLAG_MORE : 0,
         .group = group,
         .sequence = sequence,
@@ -744,7 +744,7 @@ static bool record_take(struct slice *left, struct aof_record *out_record)
     size_t size = aof_frame_size(frame.body_size);
     ASSERT(size <= left->size);
     *out_record = (struct aof_record){
-        .type = (enum aof_type)frame.type,
+        .type = frame.type,
         .more = (frame.flags & AOF_FLAG_MORE) != 0,
         .group = frame.group,
         .sequence = frame.sequence,

@@ -35,10 +35,8 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/slice.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct io;
@@ -47,7 +45,7 @@ struct aof;
 
 enum aof_sync { AOF_SYNC_ALWAYS, AOF_SYNC_EVERYSEC, AOF_SYNC_NO };
 
-enum aof_type {
+enum aof_type : uint8_t {
     AOF_ENTRY = 1,      /* body: a log entry (entry.h) */
     AOF_HARD_STATE = 2, /* body: hard_state.h */
     AOF_MARK = 3,       /* the log's own: takes a sequence number, is never handed out */
@@ -90,7 +88,7 @@ struct aof_options {
  * synchronously) and is then ready to append.  A full disk is no failure here: aof_is_full until
  * there is space.  < 0: -errno.
  */
-MUST_USE int aof_open(struct io *io, const struct aof_options *options, struct aof **out_aof);
+[[nodiscard]] int aof_open(struct io *io, const struct aof_options *options, struct aof **out_aof);
 /* Flushes, syncs, closes; waits for the disk.  < 0 when something was not made durable, or when the
  * log does not end as after a clean stop.  Events of others that arrive meanwhile are dropped:
  * close the log after everything else. */

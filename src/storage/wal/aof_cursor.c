@@ -94,7 +94,7 @@ static bool take_record(struct aof_cursor *cursor, struct aof_record *out_record
             continue;
         }
         *out_record = (struct aof_record){
-            .type = (enum aof_type)frame.type,
+            .type = frame.type,
             .group = frame.group,
             .sequence = frame.sequence,
             .body = slice_make(at + AOF_RECORD_HEADER_BYTES, frame.body_size),

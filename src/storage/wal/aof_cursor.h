@@ -56,4 +56,4 @@ enum aof_cursor_result aof_cursor_next(struct aof_cursor *cursor, struct aof_rec
 void aof_cursor_on_event(struct aof_cursor *cursor);
 /* Closes the cursor's file and frees its memory.  Returns false while a file operation is in
  * progress; call it again after the completion event. */
-MUST_USE bool aof_cursor_close(struct aof_cursor *cursor);
+[[nodiscard]] bool aof_cursor_close(struct aof_cursor *cursor);

@@ -84,7 +84,7 @@ struct aof_watermark aof_watermark_read(struct slice bytes, uint32_t nonce);
 struct aof_frame {
     uint32_t body_crc;
     uint32_t body_size;
-    uint8_t type;
+    enum aof_type type;
     uint8_t flags;
     uint16_t group;
     uint64_t sequence;

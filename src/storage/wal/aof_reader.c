@@ -509,7 +509,7 @@ static void record_deliver(struct aof_reader *reader, const struct aof_frame *fr
     reader->position.offset = offset;
     const char *at = bytes_from(reader, offset).data;
     *out_record = (struct aof_record){
-        .type = (enum aof_type)frame->type,
+        .type = frame->type,
         .more = (frame->flags & AOF_FLAG_MORE) != 0,
         .group = frame->group,
         .sequence = frame->sequence,

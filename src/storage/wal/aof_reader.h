@@ -72,8 +72,8 @@ struct aof_position { /* where a record stands, for reports */
 };
 
 /* identity 0: accept any (offline check).  < 0: -errno. */
-MUST_USE int aof_reader_open(struct io *io, const char *dir, uint64_t identity,
-                             struct aof_reader **out_reader);
+[[nodiscard]] int aof_reader_open(struct io *io, const char *dir, uint64_t identity,
+                                  struct aof_reader **out_reader);
 /* The power has not failed since the log was written: what was written is there, synced or not.
  * To be said before the first record is read. */
 void aof_reader_trust_written(struct aof_reader *reader);

@@ -126,8 +126,8 @@ struct aof_segments {
 };
 
 /* Nothing on disk yet: aof_segments_roll makes the first segment.  < 0: -errno. */
-MUST_USE int aof_segments_init(struct aof_segments *segments, struct io *io, void *owner,
-                               const char *dir, uint64_t identity, uint64_t segment_bytes);
+[[nodiscard]] int aof_segments_init(struct aof_segments *segments, struct io *io, void *owner,
+                                    const char *dir, uint64_t identity, uint64_t segment_bytes);
 /* Nothing may be under way. */
 void aof_segments_deinit(struct aof_segments *segments);
 

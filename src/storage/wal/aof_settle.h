@@ -12,8 +12,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
-
 #include <stdint.h>
 
 struct io;
@@ -21,5 +19,5 @@ struct io;
 /* Settles the segments of `dir` and deletes what an earlier process was preparing.  Of the newest
  * segment `end_offset` bytes count (0: all).  The log goes on at `next_sequence`.  Synchronous.
  * < 0: -errno. */
-MUST_USE int aof_settle(struct io *io, const char *dir, uint64_t end_offset,
-                        uint64_t next_sequence);
+[[nodiscard]] int aof_settle(struct io *io, const char *dir, uint64_t end_offset,
+                             uint64_t next_sequence);

@@ -28,7 +28,6 @@
 #include "base/endian.h"
 #include "base/slice.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum entry_kind {
@@ -79,12 +78,12 @@ static inline enum entry_kind entry_kind_of(const char *encoded)
 void entry_header_write(const struct entry *entry, char *to);
 /* Decodes untrusted bytes; false when they are no entry (too short, unknown version or kind).
  * Unknown kinds are an error and never skipped. */
-MUST_USE bool entry_decode(struct slice bytes, struct entry *out_entry);
+[[nodiscard]] bool entry_decode(struct slice bytes, struct entry *out_entry);
 
 enum { ENTRY_PART_HEAD_BYTES = 4 };
 
 /* Takes the bytes of the next entry off the body of an ENTRY_BATCH; false: no whole one is left. */
-MUST_USE bool entry_next_part(struct slice *left, struct slice *out_bytes);
+[[nodiscard]] bool entry_next_part(struct slice *left, struct slice *out_bytes);
 
 enum {
     ENTRY_COMMAND_HEAD_BYTES = 16,
@@ -123,7 +122,8 @@ static inline bool entry_origin_read(struct entry *entry, const char *from)
 
 /* Takes the next command off the untrusted body of an ENTRY_COMMANDS; false: no whole one is left.
  */
-MUST_USE static ALWAYS_INLINE bool entry_next_command(struct entry *commands, struct entry *out)
+[[nodiscard]] static ALWAYS_INLINE bool entry_next_command(struct entry *commands,
+                                                           struct entry *out)
 {
     struct slice left = commands->body;
     if (left.size < ENTRY_COMMAND_HEAD_BYTES) {

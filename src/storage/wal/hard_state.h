@@ -15,10 +15,8 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/slice.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { HARD_STATE_BYTES = 24, HARD_STATE_BYTES_MAX = 32, LOG_RESET_BYTES = 16 };
@@ -36,6 +34,6 @@ struct log_reset {
 /* Returns its size. */
 size_t hard_state_write(const struct hard_state *state, char *to);
 /* Untrusted bytes; false when they have another size. */
-MUST_USE bool hard_state_read(struct slice body, struct hard_state *out_state);
+[[nodiscard]] bool hard_state_read(struct slice body, struct hard_state *out_state);
 void log_reset_write(const struct log_reset *reset, char *to);
-MUST_USE bool log_reset_read(struct slice body, struct log_reset *out_reset);
+[[nodiscard]] bool log_reset_read(struct slice body, struct log_reset *out_reset);

@@ -14,7 +14,7 @@ void items_remove_run(struct command_ctx *ctx, enum kv_type type, enum key_event
 
 /* Parses the optional count of a command such as SPOP key [count], which defaults to 1.  Returns
  * false after replying with an error. */
-MUST_USE bool pop_count_read(struct command_ctx *ctx, int64_t *out);
+[[nodiscard]] bool pop_count_read(struct command_ctx *ctx, int64_t *out);
 
 struct mpop {
     /* The number of keys in the command, which begin at argv[2]. */
@@ -24,8 +24,8 @@ struct mpop {
 };
 /* Parses a command such as LMPOP numkeys key ... LEFT [COUNT count].  `first` and `last` are the
  * keywords for the two ends.  Returns false after replying with an error. */
-MUST_USE bool mpop_read(struct command_ctx *ctx, const char *first, const char *last,
-                        struct mpop *out);
+[[nodiscard]] bool mpop_read(struct command_ctx *ctx, const char *first, const char *last,
+                             struct mpop *out);
 
 /* Finishes an edit with db_items_end, and raises the keyspace event if the collection was
  * changed. */

@@ -25,7 +25,7 @@ struct items_fill items_fill_begin(struct command_ctx *ctx, struct slice key, en
                                    uint64_t count, struct items *items);
 /* Adds an item to the new collection.  The items of a sorted set must be added in order.  Returns
  * false if memory has run out, which refuses the request (db/request_memory_limit.h). */
-MUST_USE bool items_fill_add(struct items_fill *fill, struct item item);
+[[nodiscard]] bool items_fill_add(struct items_fill *fill, struct item item);
 /* Finishes adding items, so that the collection can be used.  The caller must then call
  * db_items_end. */
 void items_fill_end(struct items_fill *fill);

@@ -7,7 +7,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/text.h"
 #include "command/command.h"
 #include "storage/values/stream.h"
@@ -19,26 +18,26 @@ enum { ITEM_FRAME_BYTES = 8 };
 
 /* Checks that a reply of `count` elements with `bytes` in total is within the size limit.  If not,
  * replies with an error and returns false. */
-MUST_USE bool items_reply_fits(struct command_ctx *ctx, uint64_t count, uint64_t bytes);
+[[nodiscard]] bool items_reply_fits(struct command_ctx *ctx, uint64_t count, uint64_t bytes);
 /* Checks that a reply of the `count` items from `rank` on, which must exist, is within the size
  * limit.  If not, replies with an error and returns false. */
-MUST_USE bool items_reply_fits_range(struct command_ctx *ctx, const struct items *items,
-                                     uint64_t rank, uint64_t count);
+[[nodiscard]] bool items_reply_fits_range(struct command_ctx *ctx, const struct items *items,
+                                          uint64_t rank, uint64_t count);
 /* Checks that a reply of the items with these ranks is within the size limit.  If not, replies with
  * an error and returns false. */
-MUST_USE bool items_reply_fits_ranks(struct command_ctx *ctx, const struct items *items,
-                                     const struct ranks *ranks);
+[[nodiscard]] bool items_reply_fits_ranks(struct command_ctx *ctx, const struct items *items,
+                                          const struct ranks *ranks);
 /* Checks that a reply of these members' values is within the size limit, since a short request may
  * name a long value many times.  If not, replies with an error and returns false. */
-MUST_USE bool items_reply_fits_members(struct command_ctx *ctx, const struct items *items,
-                                       const struct slice *members, uint32_t count);
+[[nodiscard]] bool items_reply_fits_members(struct command_ctx *ctx, const struct items *items,
+                                            const struct slice *members, uint32_t count);
 /* Returns the item with this rank, which must exist. */
 struct item items_get(const struct items *items, uint64_t rank);
 struct item items_get_lazily(const struct items *items, uint64_t rank);
 
 /* Checks that the single element which a write returns fits in a reply, with the same result on
  * every replica.  If not, replies with an error and returns false. */
-MUST_USE static inline bool items_reply_fits_text(struct command_ctx *ctx, struct slice text)
+[[nodiscard]] static inline bool items_reply_fits_text(struct command_ctx *ctx, struct slice text)
 {
     return !tree_text_is_long(text) || items_reply_fits(ctx, 1, text.size);
 }

@@ -10,7 +10,7 @@ static const char syntax[] = "ERR syntax error";
 const char scan_bad_cursor[] = "ERR invalid cursor";
 const char scan_pattern_too_costly[] =
     "ERR the pattern is too long to be compared with long keys; up to 256 bytes always work";
-_Static_assert(TEXT_GLOB_SURE_BYTES == 256, "the text says so");
+static_assert(TEXT_GLOB_SURE_BYTES == 256, "the text says so");
 const char keyspace_too_large[] =
     "ERR the keys exceed the maximum allowed size of a reply; ask with SCAN";
 

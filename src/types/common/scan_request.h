@@ -64,7 +64,7 @@ enum cursor_form scan_cursor_form(const struct command_ctx *ctx);
 /* Returns the format of SCAN's cursors. */
 struct cursor_format scan_cursor_format(const struct keyspace *keyspace, enum cursor_form form);
 
-_Static_assert((uint64_t)PARTITIONS_MAX << KV_POSITION_BITS <= 1ull << 53, "places fit a double");
+static_assert((uint64_t)PARTITIONS_MAX << KV_POSITION_BITS <= 1ull << 53, "places fit a double");
 
 static inline uint64_t scan_place_make(uint32_t partition, uint64_t position)
 {

@@ -7,7 +7,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "command/command.h"
 #include "types/common/slice_set.h"
 
@@ -23,14 +22,15 @@ void members_add_all(struct slices *members, const struct items *set);
 void members_order(const struct command_ctx *ctx, struct slices *members);
 /* Returns true if the set is a small set of integers.  `out` then holds its members in ascending
  * order, and the caller frees out->at. */
-MUST_USE bool members_in_order(const struct command_ctx *ctx, const struct items *set,
-                               struct slices *out);
+[[nodiscard]] bool members_in_order(const struct command_ctx *ctx, const struct items *set,
+                                    struct slices *out);
 /* Replies with all members of a small set of integers in ascending order, as a RESP set or array.
  * Returns false, and writes nothing, for any other collection. */
-MUST_USE bool members_reply_in_order(struct command_ctx *ctx, const struct items *set, bool as_set);
+[[nodiscard]] bool members_reply_in_order(struct command_ctx *ctx, const struct items *set,
+                                          bool as_set);
 
 /* Adds the set's members to `index` if the set is much smaller than the `count` members from which
  * it is subtracted.  One lookup then serves all such sets.  Returns false if the set is not that
  * small. */
-MUST_USE bool members_index_small(struct slices_index *index, const struct items *set,
-                                  uint64_t count);
+[[nodiscard]] bool members_index_small(struct slices_index *index, const struct items *set,
+                                       uint64_t count);

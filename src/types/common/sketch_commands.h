@@ -27,8 +27,8 @@ struct sketch *sketch_to_replace(struct command_ctx *ctx, enum kv_type type,
                                  struct items *out_value);
 /* Initialises a blank sketch.  Returns false after replying with an error: `refusal` if the header
  * is invalid or too large, or OOM if the node could not hold the sketch once it is full. */
-MUST_USE bool sketch_create(struct command_ctx *ctx, struct items *value, const void *header,
-                            const char *refusal);
+[[nodiscard]] bool sketch_create(struct command_ctx *ctx, struct items *value, const void *header,
+                                 const char *refusal);
 
 /* Records a change that the command has just made. */
 static inline void sketch_changed(const struct command_ctx *ctx, struct items *value,
@@ -39,7 +39,7 @@ static inline void sketch_changed(const struct command_ctx *ctx, struct items *v
 }
 
 /* Returns false, after replying with an error, if `steps` exceed SKETCH_STEPS_MAX. */
-MUST_USE bool sketch_allows_steps(struct command_ctx *ctx, uint64_t steps);
+[[nodiscard]] bool sketch_allows_steps(struct command_ctx *ctx, uint64_t steps);
 
 /* Returns true if the command repeats on a standby cluster what its source has done.  Any error in
  * the reply would stop the standby, so an item that takes effect must not get one. */

@@ -36,8 +36,8 @@ struct sketch_writer {
 /* Makes the empty `value` a sketch with an untrusted header.  Returns NULL if that does not fit. */
 struct sketch *sketch_rdb_begin(struct rdb_reader *reader, struct items *value, const void *header);
 /* Reads a string field that has the size of the array into it, and charges its memory. */
-MUST_USE bool sketch_rdb_take_array(struct rdb_reader *reader, struct sketch *sketch,
-                                    uint32_t array);
+[[nodiscard]] bool sketch_rdb_take_array(struct rdb_reader *reader, struct sketch *sketch,
+                                         uint32_t array);
 
 uint64_t sketch_rdb_write(const struct sketch_writer *writer, struct buffer *out,
                           const struct items *value, uint64_t cursor, size_t bytes);

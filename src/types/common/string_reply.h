@@ -23,9 +23,9 @@ COLD void text_reply_block(struct reply *reply, const struct items_large *large,
                            struct kv_block *block, struct slice part);
 /* Checks that the old string which a write returns fits in a reply, with the same result on every
  * replica.  If not, replies with an error and returns false. */
-MUST_USE bool text_reply_fits(struct command_ctx *ctx, const struct kv_entry *entry);
+[[nodiscard]] bool text_reply_fits(struct command_ctx *ctx, const struct kv_entry *entry);
 /* Streams the DUMP payload of a long string as the reply.  Returns false if the entry is not a long
  * string or the reply cannot stream. */
-MUST_USE bool text_reply_payload(struct command_ctx *ctx, const struct kv_entry *entry);
+[[nodiscard]] bool text_reply_payload(struct command_ctx *ctx, const struct kv_entry *entry);
 /* Replies with the entry's whole string value. */
 void text_reply(struct command_ctx *ctx, const struct kv_entry *entry);

@@ -25,5 +25,5 @@ extern const char cuckoo_wrong_arity[];
 const char *cuckoo_request_read(const struct call *call, struct cuckoo_request *out);
 
 /* Returns false if the chunk has the wrong size.  Its fields are not checked. */
-MUST_USE bool cuckoo_header_read(struct slice chunk, struct cuckoo *out);
+[[nodiscard]] bool cuckoo_header_read(struct slice chunk, struct cuckoo *out);
 void cuckoo_header_write(const struct cuckoo *cuckoo, struct buffer *out);

@@ -13,7 +13,7 @@
 
 /* Parses a blocking command's keys, timeout and condition.  Returns false if the request never
  * blocks (XREAD without BLOCK), or after replying with an error. */
-MUST_USE bool blocking_read(struct command_ctx *ctx, struct blocking *out);
+[[nodiscard]] bool blocking_read(struct command_ctx *ctx, struct blocking *out);
 struct wait_condition blocking_condition(const struct blocking *blocking, const struct slice *argv,
                                          uint32_t nth);
 /* Returns true for a pop that takes from the first non-empty of its keys, and so can be rewritten

@@ -7,6 +7,8 @@
  *
  * Read next: cmd_key.c.
  */
+#include <stdckdint.h>
+
 #include "command/args.h"
 #include "db/notify/notify.h"
 #include "types/generic/commands.h"
@@ -55,8 +57,7 @@ static bool time_parse(struct command_ctx *ctx, enum args_time_unit unit, bool i
     }
     int64_t factor = unit == ARGS_SECONDS ? 1000 : 1;
     int64_t base_ms = is_relative ? (int64_t)ctx->now_ms : 0;
-    if (__builtin_mul_overflow(time, factor, &time) ||
-        __builtin_add_overflow(time, base_ms, &time)) {
+    if (ckd_mul(&time, time, factor) || ckd_add(&time, time, base_ms)) {
         args_expiry_error(ctx);
         return false;
     }

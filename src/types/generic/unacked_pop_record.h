@@ -36,8 +36,8 @@ bool unsettled_is_of(const char name[UNSETTLED_KEY_BYTES], struct slice bare);
 int unsettled_compare(const void *one, const void *other);
 /* Reads from the record of an unacknowledged pop the key that its elements came from.  Returns
  * false if the record is malformed. */
-MUST_USE bool unsettled_key(const struct kv_entry *record, struct kv_scratch *scratch,
-                            struct slice *out_key);
+[[nodiscard]] bool unsettled_key(const struct kv_entry *record, struct kv_scratch *scratch,
+                                 struct slice *out_key);
 
 /* Returns true if the pop command's reply begins with the key from which it popped, as that of
  * BLPOP does. */
@@ -47,4 +47,4 @@ static inline bool unsettled_reply_names_key(const struct command *pop)
 }
 /* Consumes the next bulk string or double from a pop's RESP reply.  Returns false if there are no
  * more. */
-MUST_USE bool unsettled_reply_next(struct slice *resp, struct slice *out_word);
+[[nodiscard]] bool unsettled_reply_next(struct slice *resp, struct slice *out_word);

@@ -27,8 +27,8 @@ const char *encoding_name(const struct keyspace *keyspace, const struct kv_entry
 
 /* Reads a non-string RDB value into `items`, an empty value of the form's type.  If `items` is
  * NULL, the value is only validated. */
-MUST_USE enum rdb_result rdb_take_items(struct rdb_reader *reader, struct rdb_form form,
-                                        struct items *items);
+[[nodiscard]] enum rdb_result rdb_take_items(struct rdb_reader *reader, struct rdb_form form,
+                                             struct items *items);
 /* A non-string value that rdb_load has read from RDB into a private heap.  Call rdb_unload
  * afterwards, whatever rdb_load returned. */
 struct rdb_loaded {
@@ -36,15 +36,16 @@ struct rdb_loaded {
     struct tree_heap heap;
     struct items items;
 };
-MUST_USE enum rdb_result rdb_load(struct rdb_loaded *loaded, struct rdb_reader *reader,
-                                  struct rdb_form form);
+[[nodiscard]] enum rdb_result rdb_load(struct rdb_loaded *loaded, struct rdb_reader *reader,
+                                       struct rdb_form form);
 void rdb_unload(struct rdb_loaded *loaded);
 /* Validates an RDB value of any type, beginning at its type byte.  Sets *out_text_bytes to its
  * length if it is a string, and otherwise to 0. */
-MUST_USE enum rdb_result rdb_check(struct rdb_reader *reader, uint64_t *out_text_bytes);
+[[nodiscard]] enum rdb_result rdb_check(struct rdb_reader *reader, uint64_t *out_text_bytes);
 /* Reads an RDB value of any type and stores it at `key`.  After an error the key is unchanged. */
-MUST_USE enum rdb_result rdb_restore(struct command_ctx *ctx, struct slice key, uint64_t expire_ms,
-                                     struct rdb_reader *reader, struct rdb_form form);
+[[nodiscard]] enum rdb_result rdb_restore(struct command_ctx *ctx, struct slice key,
+                                          uint64_t expire_ms, struct rdb_reader *reader,
+                                          struct rdb_form form);
 
 /* Writes the entry's value in RDB format with its type byte, leaving out hash fields that have
  * expired by `now_ms`. */

@@ -3,6 +3,8 @@
  */
 #include "types/generic/write_memory_estimate.h"
 
+#include <stdckdint.h>
+
 #include "base/compare.h"
 #include "base/murmur.h"
 #include "base/text.h"
@@ -208,8 +210,8 @@ static struct growth of_copying(const struct kv *kv, struct growth earlier, cons
     }
     uint64_t result = sources + earlier.fresh_bytes;
     uint64_t repeated = 0;
-    if (__builtin_mul_overflow(result, repeats - 1, &repeated) ||
-        repeated > REPLY_VALUES_BYTES_MAX || (repeats > 1 && stores_fetched(call))) {
+    if (ckd_mul(&repeated, result, repeats - 1) || repeated > REPLY_VALUES_BYTES_MAX ||
+        (repeats > 1 && stores_fetched(call))) {
         /* SORT refuses to produce a larger result than this. */
         repeated = REPLY_VALUES_BYTES_MAX;
     }

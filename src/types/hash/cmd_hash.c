@@ -5,6 +5,8 @@
  *
  * Read next: storage/values/items.h, cmd_random_and_scan.c (HSCAN, HRANDFIELD), cmd_hash_expire.c.
  */
+#include <stdckdint.h>
+
 #include "base/text.h"
 #include "command/args.h"
 #include "types/common/decimal.h"
@@ -104,7 +106,7 @@ static const char *add_integer(struct items *hash, struct slice field, int64_t i
     if (items_find(hash, field, &item) && !text_to_i64(item.value, &value)) {
         return "ERR hash value is not an integer";
     }
-    if (__builtin_add_overflow(value, increment, out_sum)) {
+    if (ckd_add(out_sum, value, increment)) {
         return "ERR increment or decrement would overflow";
     }
     char text[TEXT_I64_BYTES_MAX];

@@ -10,6 +10,8 @@
  *
  * Read next: storage/values/hash_field_expiry.h.
  */
+#include <stdckdint.h>
+
 #include "base/text.h"
 #include "command/args.h"
 #include "types/common/items_commands.h"
@@ -134,8 +136,8 @@ static bool time_read(struct command_ctx *ctx, uint32_t at, enum args_time_unit 
     if (time < 0) {
         return args_refuse(ctx, "ERR invalid expire time, must be >= 0");
     }
-    if (__builtin_mul_overflow(time, unit == ARGS_SECONDS ? 1000 : 1, &time) ||
-        __builtin_add_overflow(time, is_relative ? (int64_t)ctx->now_ms : 0, &time) ||
+    if (ckd_mul(&time, time, unit == ARGS_SECONDS ? 1000 : 1) ||
+        ckd_add(&time, time, is_relative ? (int64_t)ctx->now_ms : 0) ||
         time > FIELD_EXPIRE_MS_MAX) {
         args_expiry_error(ctx);
         return false;

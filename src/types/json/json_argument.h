@@ -22,7 +22,7 @@ struct json_set_options json_set_options_of(uint32_t argc, const struct slice *a
 
 /* Parses argv[at] as JSON, or reuses its pre-parsed form.  Returns false after replying with an
  * error.  The caller must call doc_parsed_free in either case. */
-MUST_USE bool json_argument(struct command_ctx *ctx, uint32_t at, struct doc_parsed *out);
+[[nodiscard]] bool json_argument(struct command_ctx *ctx, uint32_t at, struct doc_parsed *out);
 /* Returns the long JSON text argv[at] as a subtree that was parsed and split into document pages in
  * advance, for doc_edits.graft, or NULL if there is none. */
 const struct doc_graft *json_argument_graft(const struct command_ctx *ctx, uint32_t at);

@@ -78,11 +78,11 @@ static inline struct slice json_path_at(const struct command_ctx *ctx, uint32_t 
     return at < ctx->argc ? ctx->argv[at] : slice_from(".");
 }
 
-MUST_USE bool json_check_max_argc(struct command_ctx *ctx, uint32_t argc);
+[[nodiscard]] bool json_check_max_argc(struct command_ctx *ctx, uint32_t argc);
 /* Compiles a JSON path.  Returns false after replying with an error.  The caller must call
  * doc_path_free in either case. */
-MUST_USE bool json_compile(struct command_ctx *ctx, struct slice text, struct doc_path *out);
-MUST_USE bool json_is_sound(struct command_ctx *ctx, const struct doc *doc);
+[[nodiscard]] bool json_compile(struct command_ctx *ctx, struct slice text, struct doc_path *out);
+[[nodiscard]] bool json_is_sound(struct command_ctx *ctx, const struct doc *doc);
 /* Replies with the error "Path ... does not exist", followed by "or" and `otherwise` unless that is
  * NULL. */
 void json_reply_no_match(struct command_ctx *ctx, struct slice path, const char *otherwise);
@@ -92,13 +92,14 @@ const char *json_type_name(const struct doc_value *value);
 
 /* Compiles the path and opens the command's key, for writing if the command is a write.  Returns
  * false after replying with an error.  The caller must call json_call_end in either case. */
-MUST_USE bool json_call_begin(struct json_call *call, struct command_ctx *ctx, struct slice path);
+[[nodiscard]] bool json_call_begin(struct json_call *call, struct command_ctx *ctx,
+                                   struct slice path);
 /* Collects the path's matches in call->matches.  Returns false after replying with an error, for
  * example if the key is missing. */
-MUST_USE bool json_call_select(struct json_call *call);
+[[nodiscard]] bool json_call_select(struct json_call *call);
 /* Applies the edits, closes the key, and raises the keyspace event if anything changed.  Returns
  * false after replying with an error. */
-MUST_USE bool json_call_commit(struct json_call *call, enum key_event event);
+[[nodiscard]] bool json_call_commit(struct json_call *call, enum key_event event);
 void json_call_end(struct json_call *call);
 
 static inline uint32_t json_match_count(const struct json_call *call)

@@ -4,6 +4,8 @@
  *
  * Read next: stream_command_helpers.h, storage/values/stream.h.
  */
+#include <stdckdint.h>
+
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/text.h"
@@ -140,7 +142,7 @@ static bool claim_options(struct claim *claim, uint32_t at)
             if (!text_to_i64(ctx->argv[++at], numbers[i].out)) {
                 return args_refuse(ctx, numbers[i].wrong);
             }
-            if (i == 0 && __builtin_sub_overflow(now_ms, *numbers[i].out, numbers[i].out)) {
+            if (i == 0 && ckd_sub(numbers[i].out, now_ms, *numbers[i].out)) {
                 *numbers[i].out = now_ms;
             }
         } else if (args_is(ctx, at, "force")) {

@@ -3,6 +3,8 @@
  */
 #include "types/stream/stream_command_helpers.h"
 
+#include <stdckdint.h>
+
 #include "base/limits.h"
 #include "command/args.h"
 #include "types/common/items_range_reply.h"
@@ -18,9 +20,8 @@ static bool number_from_text(struct slice text, uint64_t *out)
 {
     uint64_t number = 0;
     for (size_t i = 0; i < text.size; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9' ||
-            __builtin_mul_overflow(number, 10, &number) ||
-            __builtin_add_overflow(number, (uint64_t)(text.data[i] - '0'), &number)) {
+        if (text.data[i] < '0' || text.data[i] > '9' || ckd_mul(&number, number, 10) ||
+            ckd_add(&number, number, (uint64_t)(text.data[i] - '0'))) {
             return false;
         }
     }

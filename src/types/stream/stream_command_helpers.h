@@ -6,7 +6,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "command/command.h"
 #include "storage/values/stream_lag.h"
 #include "types/common/blocking_wait_condition.h"
@@ -15,22 +14,23 @@
 
 /* Parses a stream id such as 5-3, or 5, which gets `missing_seq` as its sequence number.  Returns
  * false, without replying, if the id is invalid. */
-MUST_USE bool stream_id_from_text(struct slice text, uint64_t missing_seq, struct stream_id *out);
-MUST_USE bool args_stream_id(struct command_ctx *ctx, uint32_t at, struct stream_id *out);
+[[nodiscard]] bool stream_id_from_text(struct slice text, uint64_t missing_seq,
+                                       struct stream_id *out);
+[[nodiscard]] bool args_stream_id(struct command_ctx *ctx, uint32_t at, struct stream_id *out);
 /* Parses argv[at] as a stream id, or as $ for the stream's last id.  Returns false after replying
  * with an error. */
-MUST_USE bool args_stream_id_or_last(struct command_ctx *ctx, uint32_t at,
-                                     const struct items_large *stream, struct stream_id *out);
+[[nodiscard]] bool args_stream_id_or_last(struct command_ctx *ctx, uint32_t at,
+                                          const struct items_large *stream, struct stream_id *out);
 /* These two parse the start and the end of a range: an id, - or +, or an id after "(" for an
  * exclusive bound.  They return false after replying with an error. */
-MUST_USE bool args_stream_first(struct command_ctx *ctx, uint32_t at, struct stream_id *out);
-MUST_USE bool args_stream_last(struct command_ctx *ctx, uint32_t at, struct stream_id *out);
+[[nodiscard]] bool args_stream_first(struct command_ctx *ctx, uint32_t at, struct stream_id *out);
+[[nodiscard]] bool args_stream_last(struct command_ctx *ctx, uint32_t at, struct stream_id *out);
 /* Parses argv[at] as a stream id, - or +, but not as an exclusive bound.  Returns false after
  * replying with an error. */
-MUST_USE bool args_stream_bound(struct command_ctx *ctx, uint32_t at, struct stream_id *out);
+[[nodiscard]] bool args_stream_bound(struct command_ctx *ctx, uint32_t at, struct stream_id *out);
 /* Implements blocking_read for XREAD and XREADGROUP.  Returns false if the request does not block,
  * or after replying with an error. */
-MUST_USE bool xread_blocking_read(struct command_ctx *ctx, struct blocking *out);
+[[nodiscard]] bool xread_blocking_read(struct command_ctx *ctx, struct blocking *out);
 void stream_id_error(struct command_ctx *ctx);
 /* Replies that an XGROUP or XINFO subcommand has too many arguments, or unknown ones. */
 void stream_subcommand_error(struct command_ctx *ctx);
@@ -39,21 +39,23 @@ void stream_subcommand_error(struct command_ctx *ctx);
 
 /* Looks up the stream at `key` for reading, and sets *out to NULL if the key is missing.  Returns
  * false after replying with WRONGTYPE. */
-MUST_USE bool db_stream(struct command_ctx *ctx, struct slice key, const struct items_large **out);
+[[nodiscard]] bool db_stream(struct command_ctx *ctx, struct slice key,
+                             const struct items_large **out);
 /* Opens the stream at `key` for writing, as items->large.  Returns false after replying with
  * WRONGTYPE.  On success the caller must call db_items_end. */
-MUST_USE bool db_stream_edit(struct command_ctx *ctx, struct slice key, struct items *items);
+[[nodiscard]] bool db_stream_edit(struct command_ctx *ctx, struct slice key, struct items *items);
 /* Creates an empty stream in `items`, unless it already holds a stream. */
 void stream_create(struct items *items);
 /* Looks up a consumer group in a stream, which may be NULL.  Replies with NOGROUP and returns false
  * if the stream or the group is missing. */
-MUST_USE bool stream_group_open(struct command_ctx *ctx, const struct items_large *stream,
-                                struct slice key, struct slice name, struct stream_group *out);
+[[nodiscard]] bool stream_group_open(struct command_ctx *ctx, const struct items_large *stream,
+                                     struct slice key, struct slice name, struct stream_group *out);
 /* These two check that the stream has room for another group, or for the named consumer.  If not,
  * they reply with an error and return false. */
-MUST_USE bool stream_can_add_group(struct command_ctx *ctx, const struct items_large *stream);
-MUST_USE bool stream_can_add_consumer(struct command_ctx *ctx, const struct items_large *stream,
-                                      const struct stream_group *group, struct slice name);
+[[nodiscard]] bool stream_can_add_group(struct command_ctx *ctx, const struct items_large *stream);
+[[nodiscard]] bool stream_can_add_consumer(struct command_ctx *ctx,
+                                           const struct items_large *stream,
+                                           const struct stream_group *group, struct slice name);
 void stream_no_group(struct command_ctx *ctx, struct slice key, struct slice name);
 /* Returns the named consumer with its seen time set to now, without storing it.  A consumer that
  * does not exist yet has the number 0. */

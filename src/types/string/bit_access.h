@@ -6,14 +6,14 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "command/command.h"
 
 bool bits_get(struct slice text, uint64_t at);
 
 /* Parses argv[at] as a bit offset within the longest allowed string.  If `width` is not 0, "#3"
  * means three times that width.  Returns false after replying with an error. */
-MUST_USE bool bits_read_offset(struct command_ctx *ctx, uint32_t at, uint32_t width, uint64_t *out);
+[[nodiscard]] bool bits_read_offset(struct command_ctx *ctx, uint32_t at, uint32_t width,
+                                    uint64_t *out);
 /* Overwrites part of the command's key, whose current value is `text`, with db_overwrite.  With
  * FEATURE_EXACT_WATCH, a write that changes nothing is skipped. */
 void bits_write(struct command_ctx *ctx, struct slice text, size_t offset, struct slice part);

@@ -6,6 +6,8 @@
  *
  * Read next: cmd_bitfield.c.
  */
+#include <stdckdint.h>
+
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/text.h"
@@ -30,7 +32,7 @@ bool bits_read_offset(struct command_ctx *ctx, uint32_t at, uint32_t width, uint
     bool is_nth = width > 0 && text.size > 0 && text.data[0] == '#';
     int64_t offset = 0;
     if (text_to_i64(slice_make(text.data + is_nth, text.size - is_nth), &offset) && offset >= 0 &&
-        !__builtin_mul_overflow(offset, is_nth ? (int64_t)width : 1, &offset) &&
+        !ckd_mul(&offset, offset, is_nth ? (int64_t)width : 1) &&
         (uint64_t)offset / 8 < text_bytes_max(ctx)) {
         *out = (uint64_t)offset;
         return true;

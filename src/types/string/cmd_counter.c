@@ -5,6 +5,8 @@
  *
  * Read next: decimal.h (why INCRBYFLOAT does not add doubles).
  */
+#include <stdckdint.h>
+
 #include "base/text.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
@@ -28,7 +30,7 @@ static void add_integer(struct command_ctx *ctx, int64_t increment)
             return;
         }
     }
-    if (__builtin_add_overflow(value, increment, &value)) {
+    if (ckd_add(&value, value, increment)) {
         reply_error(ctx->reply, "ERR increment or decrement would overflow");
         return;
     }

@@ -7,6 +7,8 @@
  *
  * Read next: cmd_counter.c.
  */
+#include <stdckdint.h>
+
 #include "command/args.h"
 #include "db/notify/notify.h"
 #include "types/common/items_reply.h"
@@ -135,7 +137,7 @@ void getrange_command(struct command_ctx *ctx)
 static bool check_size(struct command_ctx *ctx, uint64_t offset, uint64_t size)
 {
     uint64_t sum = 0;
-    if (__builtin_add_overflow(offset, size, &sum) || sum > text_bytes_max(ctx)) {
+    if (ckd_add(&sum, offset, size) || sum > text_bytes_max(ctx)) {
         return args_refuse(ctx, "ERR string exceeds maximum allowed size (proto-max-bulk-len)");
     }
     return true;

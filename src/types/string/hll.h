@@ -22,7 +22,6 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "base/compiler.h"
 
 #include <stdint.h>
 
@@ -43,7 +42,7 @@ enum hll_result { HLL_OK, HLL_WRONG_FORMAT, HLL_CORRUPT };
 
 /* Merges the encoded HyperLogLog `value` into `hll`, keeping the maximum of each register.  The
  * bytes are validated, since a client may have written them. */
-MUST_USE enum hll_result hll_merge(struct hll *hll, struct slice value);
+[[nodiscard]] enum hll_result hll_merge(struct hll *hll, struct slice value);
 /* Adds an element to the HyperLogLog.  Returns true if a register changed. */
 bool hll_add(struct hll *hll, struct slice element);
 uint64_t hll_count(const struct hll *hll);
@@ -69,5 +68,5 @@ void hll_update_apply(struct hll_update update, char *value);
 /* Adds an element to a sparse value without unpacking it, and writes the new value to `to`.
  * *out_size is 0 if nothing changes.  Returns false if the caller has to unpack the value, which
  * also diagnoses corruption. */
-MUST_USE bool hll_sparse_add(struct slice value, struct slice element, char to[HLL_BYTES_MAX],
-                             size_t *out_size);
+[[nodiscard]] bool hll_sparse_add(struct slice value, struct slice element, char to[HLL_BYTES_MAX],
+                                  size_t *out_size);

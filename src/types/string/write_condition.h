@@ -15,7 +15,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "command/command.h"
 
 enum condition_kind {
@@ -50,8 +49,8 @@ enum condition_taken {
 
 /* Parses the condition at argv[*at], and advances *at past it.  On entry *condition holds any
  * condition parsed earlier, since NX or XX may be repeated, as in Redis. */
-MUST_USE enum condition_taken condition_take(struct command_ctx *ctx, uint32_t *at,
-                                             struct condition *condition);
+[[nodiscard]] enum condition_taken condition_take(struct command_ctx *ctx, uint32_t *at,
+                                                  struct condition *condition);
 /* Appends the condition to the command that is being rewritten for the log (args.h). */
 void condition_log(struct command_ctx *ctx, const struct condition *condition);
 /* Returns true if the condition examines the key's value, which then has to be a string. */

@@ -24,15 +24,16 @@ static inline struct series_words series_words_from(struct series_words words, u
 }
 
 /* Finds the first argument that is `name`, and returns true with the arguments after it. */
-MUST_USE bool series_option(struct series_words words, const char *name, struct series_words *out);
+[[nodiscard]] bool series_option(struct series_words words, const char *name,
+                                 struct series_words *out);
 
 /* This error is recognised by its address, and stands for that of a wrong number of arguments. */
 extern const char series_bad_arity[];
 
 /* Reads an integer that is not negative. */
-MUST_USE bool series_time_read(struct slice word, uint64_t *out);
+[[nodiscard]] bool series_time_read(struct slice word, uint64_t *out);
 /* Reads a sample's value, which is a finite number in JSON's syntax, or NaN. */
-MUST_USE bool series_value_read(struct slice word, double *out);
+[[nodiscard]] bool series_value_read(struct slice word, double *out);
 /* Reads the two ends of a range, which may be - and +. */
 const char *series_bounds_read(const struct slice words[2], uint64_t *out_from, uint64_t *out_to);
 

@@ -19,7 +19,7 @@ extern const char series_wrong_type[];
 /* Returns the error for a key whose entry is NULL or no time series, and otherwise NULL. */
 const char *series_entry_error(const struct kv_entry *entry);
 /* Opens an existing series for reading.  Returns false after replying with an error. */
-MUST_USE bool series_open(struct command_ctx *ctx, struct slice key, struct series *out);
+[[nodiscard]] bool series_open(struct command_ctx *ctx, struct slice key, struct series *out);
 
 /* Writes a sample's value: a double, which in RESP2 is a status such as 1.5E-1 or NaN. */
 void series_reply_value(struct reply *reply, double value);

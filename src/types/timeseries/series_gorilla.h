@@ -34,4 +34,4 @@ static inline struct gorilla gorilla_begin(uint64_t first_time, uint64_t first_v
  * and one more, as Redis needs it. */
 void gorilla_write(struct gorilla *state, struct series_sample sample, struct buffer *data);
 /* Reads the next sample of untrusted data into `state`.  Returns false if it is malformed. */
-MUST_USE bool gorilla_read(struct gorilla *state, struct slice data);
+[[nodiscard]] bool gorilla_read(struct gorilla *state, struct slice data);

@@ -20,7 +20,8 @@
 
 #include "command/type_ops.h"
 
-MUST_USE bool series_rdb_read(struct rdb_reader *reader, struct rdb_form form, struct items *value);
+[[nodiscard]] bool series_rdb_read(struct rdb_reader *reader, struct rdb_form form,
+                                   struct items *value);
 uint64_t series_rdb_write(struct buffer *out, const struct items *value, uint64_t cursor,
                           size_t bytes, const struct rdb_dialect *dialect);
 uint64_t series_rdb_bytes(const struct items *value);

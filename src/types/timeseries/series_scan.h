@@ -68,4 +68,4 @@ struct series_scan {
 
 void series_scan_begin(struct series_scan *scan, const struct series *series,
                        const struct series_query *query);
-MUST_USE enum series_step series_scan_next(struct series_scan *scan, struct series_row *out);
+[[nodiscard]] enum series_step series_scan_next(struct series_scan *scan, struct series_row *out);

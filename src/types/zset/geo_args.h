@@ -8,10 +8,10 @@
 
 /* Parses the longitude at argv[at] and the latitude after it.  Returns false after replying with an
  * error. */
-MUST_USE bool geo_args_point(struct command_ctx *ctx, uint32_t at, struct geo_point *out);
+[[nodiscard]] bool geo_args_point(struct command_ctx *ctx, uint32_t at, struct geo_point *out);
 /* Parses the unit M, KM, FT or MI, and gives its length in metres.  Returns false after replying
  * with an error. */
-MUST_USE bool geo_args_unit(struct command_ctx *ctx, uint32_t at, double *out_metres);
+[[nodiscard]] bool geo_args_unit(struct command_ctx *ctx, uint32_t at, double *out_metres);
 
 void geo_reply_point(struct reply *reply, struct geo_point point);
 /* Replies with a distance to four decimal places.  The caller has already converted it to the

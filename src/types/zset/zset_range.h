@@ -37,8 +37,8 @@ struct zset_range {
 
 /* Parses the range's bounds from argv[low] and argv[high].  Returns false after replying with an
  * error. */
-MUST_USE bool zset_range_read(struct command_ctx *ctx, enum zset_by by, uint32_t low, uint32_t high,
-                              struct zset_range *out);
+[[nodiscard]] bool zset_range_read(struct command_ctx *ctx, enum zset_by by, uint32_t low,
+                                   uint32_t high, struct zset_range *out);
 
 /* The half-open range of ranks [begin, end), which is empty if begin == end. */
 struct zset_span {

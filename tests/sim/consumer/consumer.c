@@ -3,6 +3,7 @@
  */
 #include "consumer/parts.h"
 
+#include "base/compiler.h"
 #include "base/mem.h"
 
 #include <stdarg.h>

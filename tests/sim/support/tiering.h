@@ -9,7 +9,6 @@
  */
 #pragma once
 
-#include "base/compiler.h"
 #include "base/prng.h"
 
 struct config;
@@ -71,4 +70,4 @@ struct kv_entry *tiering_read(struct node *node, const struct kv *kv, const stru
 
 void tiering_counts_add(struct tiering_counts *sum, const struct tiering_counts *counts);
 /* Prints them.  False: there were many such lives, and hardly a value came from disk. */
-MUST_USE bool tiering_report(const struct tiering_counts *sum);
+[[nodiscard]] bool tiering_report(const struct tiering_counts *sum);

@@ -301,7 +301,7 @@ void limits_count(const struct round *round);
 /* These replies of one node will never reach the other; `counts` is a struct limit_counts. */
 void limits_note_loss(void *counts, struct slice bytes);
 /* Prints the counts.  False: there were many such lives, and they have met too little. */
-MUST_USE bool limits_report(const struct limit_counts *sum);
+[[nodiscard]] bool limits_report(const struct limit_counts *sum);
 
 /* draw.c */
 bool row_is_drawn(const struct command *command);

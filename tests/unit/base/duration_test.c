@@ -1,6 +1,7 @@
 /*
  * duration_test.c — durations as people write them.
  */
+#include "base/compiler.h"
 #include "base/duration.h"
 #include "test.h"
 

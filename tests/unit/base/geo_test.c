@@ -4,6 +4,7 @@
  */
 #include "test.h"
 
+#include "base/compiler.h"
 #include "base/geo.h"
 #include "base/prng.h"
 

@@ -28,7 +28,7 @@ TEST(known_vectors)
     CHECK_EQ(hash_slot(slice_from("hello")), 866);
     CHECK_EQ(hash_slot(slice_from("")), 0);
     CHECK_EQ(hash_slot((struct slice){ NULL, 0 }), 0);
-    _Static_assert((int)HASH_SLOTS == (int)SLOTS_COUNT, "two names of one number");
+    static_assert((int)HASH_SLOTS == (int)SLOTS_COUNT, "two names of one number");
 }
 
 TEST(crc16_equals_bitwise)

@@ -1,6 +1,7 @@
 /*
  * key_colocation_rules_test.c — the rules of `together`: their text, and where they put keys.
  */
+#include "base/compiler.h"
 #include "base/key_colocation_rules.h"
 
 #include "base/buffer.h"

@@ -1,6 +1,7 @@
 /*
  * archive_test.c — times as people type them, and increments that are cut or damaged anywhere.
  */
+#include "base/compiler.h"
 #include "cli/archive/cli_time_format.h"
 #include "cli/archive/increment_format.h"
 #include "test.h"

@@ -1,6 +1,7 @@
 /*
  * client_test.c — what the client library does when nodes answer, refuse, fall silent and die.
  */
+#include "base/compiler.h"
 #include "scripted.h"
 
 static void send_one(struct world *world, const char *command)

@@ -1,6 +1,7 @@
 /*
  * node_selection_test.c — the paths of Unix sockets among a client's addresses.
  */
+#include "base/compiler.h"
 #include "client/client_node_selection.h"
 #include "test.h"
 

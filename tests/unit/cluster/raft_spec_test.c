@@ -341,7 +341,7 @@ static void do_members(struct script *script, char **words, uint32_t count)
         uint64_t node = strtoull(at, &end, 10);
         bool is_learner = *end == '~';
         end += is_learner;
-        (void)!raft_config_add(&wanted, node, 1, is_learner ? RAFT_LEARNER : RAFT_VOTER);
+        (void)raft_config_add(&wanted, node, 1, is_learner ? RAFT_LEARNER : RAFT_VOTER);
         at = *end == ',' ? end + 1 : end;
     }
     enum raft_result result = world_confchange(script->world, number(words, count, 1, 1), &wanted);

@@ -3,6 +3,7 @@
  *
  * Read next: peers_world.h.
  */
+#include "base/compiler.h"
 #include "peers_world.h"
 
 /* ── two or three nodes ──────────────────────────────────────────────────────────────────────── */

@@ -1,6 +1,7 @@
 /*
  * peers_witness_test.c — a log that went back, and one that is in use twice: others notice.
  */
+#include "base/compiler.h"
 #include "peers_world.h"
 
 /* Three hosts whose HELLOs say what the real ones say. */

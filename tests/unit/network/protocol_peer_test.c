@@ -4,6 +4,7 @@
 #include "network/peer/protocol_peer.h"
 
 #include "base/buffer.h"
+#include "base/compiler.h"
 #include "base/crc32c.h"
 #include "base/endian.h"
 #include "base/mem.h"

@@ -827,7 +827,7 @@ TEST(aux_of_any_bytes)
         CHECK(!group_aux_decode(slice_make(bytes.data, cut), &read, &decoded));
         CHECK_EQ(decoded.count + read.members_count, 0);
         bytes.data[prng_below(&prng, bytes.size)] ^= (char)(1 << prng_below(&prng, 8));
-        (void)!group_aux_decode(buffer_slice(&bytes), &read, &decoded); /* whatever it says */
+        (void)group_aux_decode(buffer_slice(&bytes), &read, &decoded); /* whatever it says */
     }
     struct raft_config none;
     CHECK(group_aux_decode((struct slice){ 0 }, &none, &decoded));

@@ -4,6 +4,7 @@
  */
 #include "services/admin/safe_to_stop.h"
 
+#include "base/compiler.h"
 #include "test.h"
 
 enum { NODES = 5, SETS = 1 << NODES };

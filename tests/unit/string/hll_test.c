@@ -3,6 +3,7 @@
  */
 #include "types/string/hll.h"
 
+#include "base/compiler.h"
 #include "base/prng.h"
 #include "base/text.h"
 #include "test.h"

@@ -16,8 +16,8 @@ enum outcome admin_conclude(struct dispatch *dispatch, struct request *request,
 
 /* Queues a command that has asked for COMMAND_WAIT_FILES.  Returns false if too many commands wait
  * already. */
-MUST_USE bool admin_files_keep(struct dispatch *dispatch, struct request *request,
-                               const struct command_caller *caller, uint32_t audit_id);
+[[nodiscard]] bool admin_files_keep(struct dispatch *dispatch, struct request *request,
+                                    const struct command_caller *caller, uint32_t audit_id);
 /* Sends the held answers of ACL commands, if the ACL file's digest is on disk by now
  * (node/acl_users_file.h). */
 void admin_files_answer(struct dispatch *dispatch);

@@ -10,7 +10,7 @@
 #include "request/exec/forward/forward.h"
 #include "wire/forward_wire.h"
 
-_Static_assert(2 * STANDING_POPS_MAX <= SESSION_RESULTS_MAX, "a session remembers the window");
+static_assert(2 * STANDING_POPS_MAX <= SESSION_RESULTS_MAX, "a session remembers the window");
 
 enum {
     /* A partition is asked to free the long replies that it stores for retries of this node's pops

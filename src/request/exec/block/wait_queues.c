@@ -82,7 +82,7 @@ struct wait_entry {
     uint64_t read_id, read_term;
     uint64_t client, seq;
     size_t consumer_size;
-    char consumer[];
+    char consumer[] COUNTED_BY(consumer_size);
 };
 
 static void on_change(void *context, const struct key_change *change);

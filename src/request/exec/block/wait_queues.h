@@ -70,8 +70,8 @@ void wait_queues_deinit(struct wait_queues *queues);
 
 /* Handles a message from a waiter's node to this leader.  Returns false if it contradicts the
  * earlier messages. */
-MUST_USE bool wait_queues_take(struct wait_queues *queues, struct block_link *link,
-                               const struct block_message *message);
+[[nodiscard]] bool wait_queues_take(struct wait_queues *queues, struct block_link *link,
+                                    const struct block_message *message);
 /* Removes all entries that arrived over the link from their queues. */
 void wait_queues_drop(struct wait_queues *queues, struct block_link *link);
 /* Answers the newly arrived waiters, and tells those whose turn has come to run their command

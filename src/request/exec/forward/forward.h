@@ -169,8 +169,8 @@ void forward_progress(struct forward *forward, uint32_t number, uint64_t now_ms)
 bool forward_has_lent(const struct forward *forward);
 /* Before a request of another node runs whose answer will have so many bytes.  False: its link has
  * `limit_bytes` of answers under way, and the request is to be refused (forward_flow_control.c). */
-MUST_USE bool forward_credit_take(struct forward *forward, uint64_t link, uint64_t request,
-                                  uint64_t bytes, uint64_t limit_bytes);
+[[nodiscard]] bool forward_credit_take(struct forward *forward, uint64_t link, uint64_t request,
+                                       uint64_t bytes, uint64_t limit_bytes);
 /* Surely not done: we do not lead the group in that term. */
 void forward_refuse(struct forward *forward, uint64_t link, uint64_t request);
 

@@ -23,7 +23,7 @@ enum {
 };
 
 /* What a leader has said about all sendings of a write so far (remote/in_doubt_inquiry.c). */
-enum write_fate {
+enum write_fate : uint8_t {
     WRITE_FATE_UNKNOWN,
     WRITE_FATE_NOT_RUN,      /* None has run, and none ever will. */
     WRITE_FATE_MAY_HAVE_RUN, /* The sessions have its answer, or cannot tell. */
@@ -92,8 +92,8 @@ struct kept {
     bool is_unplaced;
     /* It is a bundle for the delegate (txn/coordinator/queue/hot_key_single_coordinator.c). */
     bool is_delegated;
-    bool is_passed;      /* A later write of its connection is settled, and may have run. */
-    uint8_t fate;        /* This is an enum write_fate. */
+    bool is_passed; /* A later write of its connection is settled, and may have run. */
+    enum write_fate fate;
     uint16_t sent_to;    /* Its latest sending went to the group with this number. */
     uint64_t connection; /* tells its client's from others, also of another node; 0: it has none */
     uint64_t arrival;    /* as `order`, but it stays when the groups change */
@@ -433,9 +433,9 @@ struct arrival {
 
 /* PEER_FRAME_ARGUMENTS and PEER_FRAME_PROGRESS.  False: malformed.  *out_whole is set when a call
  * has all its bytes: the caller runs it, and frees its outline. */
-MUST_USE bool forward_part_take(struct forward *forward, const struct peer_event *event,
-                                struct arrival **out_whole);
-MUST_USE bool forward_progress_take(struct forward *forward, const struct peer_event *event);
+[[nodiscard]] bool forward_part_take(struct forward *forward, const struct peer_event *event,
+                                     struct arrival **out_whole);
+[[nodiscard]] bool forward_progress_take(struct forward *forward, const struct peer_event *event);
 /* The arguments of long calls that are kept here or are arriving; some may count twice. */
 uint64_t forward_long_bytes(const struct forward *forward);
 bool forward_long_has_work(const struct forward *forward);
@@ -515,7 +515,7 @@ static inline bool read_needs_version(const struct request *read)
 void held_keep(struct forward *forward, struct kept *read, struct slice resp,
                const struct forward_wire_answer *answer, struct gap *gaps);
 /* FORWARD_ANSWER_REPEATED has come.  False: it is malformed. */
-MUST_USE bool held_note_repeated(struct kept *kept, struct slice list);
+[[nodiscard]] bool held_note_repeated(struct kept *kept, struct slice list);
 /* A write that `may_expose` is about to be settled by this answer, whose whole reply is `resp`. */
 void held_note_answer(struct forward *forward, struct kept *write, struct slice resp,
                       const struct forward_wire_answer *answer);
@@ -541,7 +541,7 @@ void pairs_number(struct forward *forward);
 void forward_release_note(struct forward *forward, const struct kept *kept, size_t answer_bytes);
 void forward_release_step(struct forward *forward);
 /* PEER_FRAME_RELEASE.  False: malformed. */
-MUST_USE bool forward_release_on_frame(struct forward *forward, struct slice body);
+[[nodiscard]] bool forward_release_on_frame(struct forward *forward, struct slice body);
 
 /* ── forward_flow_control.c ──────────────────────────────────────────────────────────────────── */
 

@@ -22,8 +22,8 @@ struct hash_set;
 
 /* Runs the request, logs it, or queues it.  OUTCOME_REPLAN means that the leader cannot take it
  * now, and request->lacks_room then says whether it is only too busy. */
-MUST_USE enum outcome leader_run(struct dispatch *dispatch, struct replica *replica,
-                                 struct request *request);
+[[nodiscard]] enum outcome leader_run(struct dispatch *dispatch, struct replica *replica,
+                                      struct request *request);
 
 /* Returns a node that holds a replica of the group and has no memory left, or 0 if there is
  * none. */

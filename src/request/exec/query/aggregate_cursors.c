@@ -31,7 +31,7 @@ struct cursor {
      * cursors. */
     uint64_t weight, user_weight, conn_weight;
     size_t user_size;
-    char user[];
+    char user[] COUNTED_BY(user_size);
 };
 
 /* ── ids ─────────────────────────────────────────────────────────────────────────────────────── */

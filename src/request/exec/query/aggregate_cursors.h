@@ -52,8 +52,8 @@ bool cursors_are_full(const struct cursors *cursors, const struct search_rows *r
 void cursors_note_conns(struct cursors *cursors, const uint64_t *ids, size_t count);
 /* Opens a cursor, which takes ownership of the rows.  Returns false if they do not fit into
  * `room_bytes`.  A cursor with only one page is always opened, and must be read at once. */
-MUST_USE bool cursors_open(struct cursors *cursors, const struct cursor_opening *opening,
-                           struct search_rows *rows, uint64_t room_bytes, uint64_t now_ms);
+[[nodiscard]] bool cursors_open(struct cursors *cursors, const struct cursor_opening *opening,
+                                struct search_rows *rows, uint64_t room_bytes, uint64_t now_ms);
 bool cursors_have(const struct cursors *cursors, uint64_t id);
 
 enum cursor_outcome {

@@ -118,7 +118,8 @@ void query_drop_all(struct queries *queries);
 
 /* Starts a part of a query that another node has asked for.  Returns false if the request is
  * malformed. */
-MUST_USE bool serve_begin(struct queries *queries, uint64_t link, uint64_t id, struct slice bytes);
+[[nodiscard]] bool serve_begin(struct queries *queries, uint64_t link, uint64_t id,
+                               struct slice bytes);
 /* Ends a part that this node serves for another node.  `is_taken` says that the cursor page it has
  * sent has reached the client. */
 void serve_end(struct queries *queries, uint64_t link, uint64_t id, bool is_taken);

@@ -42,7 +42,7 @@ struct replica *barrier_next_replica(const struct shard *shard,
 
 /* Returns true once the barrier is passed.  Until then it adds to `refused` the partitions of
  * groups that this node should stop waiting for.  The caller must have checked barrier_has_keys. */
-MUST_USE bool barrier_step(struct barrier *barrier, struct shard *shard,
-                           const struct index_partitions *partitions,
-                           struct index_partitions *refused);
+[[nodiscard]] bool barrier_step(struct barrier *barrier, struct shard *shard,
+                                const struct index_partitions *partitions,
+                                struct index_partitions *refused);
 void barrier_free(struct barrier *barrier);

@@ -38,7 +38,7 @@ enum {
     RATE_MS = 1,
 };
 
-_Static_assert(QUORUM_INQUIRIES_MAX <= 1 << SLOT_BITS, "an id has room for the slot");
+static_assert(QUORUM_INQUIRIES_MAX <= 1 << SLOT_BITS, "an id has room for the slot");
 
 /* ── creating and freeing ────────────────────────────────────────────────────────────────────── */
 

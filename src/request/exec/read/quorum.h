@@ -63,7 +63,7 @@ void quorum_free(struct quorum *quorum);
 
 /* Starts a read at QUORUM or ALL, and never replies before returning.  Returns OUTCOME_REPLAN if
  * the read has to be sent to the leader instead. */
-MUST_USE enum outcome quorum_ask(struct quorum *quorum, const struct request *request);
+[[nodiscard]] enum outcome quorum_ask(struct quorum *quorum, const struct request *request);
 /* Returns true while the connection's next request has to wait for its earlier quorum reads of
  * `partition`, or of any partition if that is UINT32_MAX. */
 bool quorum_must_wait(const struct conn *conn, uint32_t partition, bool is_write);

@@ -15,6 +15,7 @@
  */
 #pragma once
 
+#include "base/compiler.h"
 #include "base/handle_table.h"
 #include "cluster/raft/leaderless_read_index.h"
 #include "command/command.h"
@@ -40,7 +41,7 @@ struct quorum_waiting_read {
     bool has_run;
     size_t call_size;
     /* The command and its arguments, encoded by forward_wire_call_write. */
-    char call[];
+    char call[] COUNTED_BY(call_size);
 };
 
 /* The answer of one member of the Raft group to a quorum read's question. */
@@ -247,7 +248,7 @@ bool quorum_withholds(const struct quorum *quorum, uint32_t group, const struct 
                       const struct forward_wire_call *call, uint64_t now_ms);
 /* Answers the quorum read questions in a frame from another node.  Returns false if the frame is
  * malformed. */
-MUST_USE bool quorum_answer(struct quorum *quorum, uint64_t link, struct slice body);
+[[nodiscard]] bool quorum_answer(struct quorum *quorum, uint64_t link, struct slice body);
 
 /* ── quorum_wait_for_disk.c ──────────────────────────────────────────────────────────────────── */
 

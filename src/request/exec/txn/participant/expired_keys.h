@@ -13,8 +13,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 struct command_ctx;
 
 /* Deletes the expired keys or fields that the command would have deleted.  Call it after the

@@ -29,7 +29,7 @@ struct journal {
     uint64_t until_ms;
     size_t bytes;
     uint32_t count;
-    struct page pages[];
+    struct page pages[] COUNTED_BY(count);
 };
 
 /* ── the journal ─────────────────────────────────────────────────────────────────────────────── */

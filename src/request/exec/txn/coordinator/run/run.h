@@ -53,7 +53,8 @@ uint64_t names_scope(const struct txns *txns, uint32_t database);
 bool workspace_need_matches(struct workspace *workspace, uint32_t database, struct slice pattern);
 /* Takes a participant's results for part->operations into the workspace.  Returns false if they are
  * malformed. */
-MUST_USE bool workspace_take(struct workspace *workspace, struct part *part, struct slice results);
+[[nodiscard]] bool workspace_take(struct workspace *workspace, struct part *part,
+                                  struct slice results);
 /* Returns true if a copied key, or one of its fields, has expired by the time at which the requests
  * ran. */
 bool workspace_has_expired(const struct workspace *workspace);
