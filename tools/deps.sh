@@ -2,10 +2,13 @@
 # deps.sh MODE — installs what is missing, and first says what that is.  With nothing missing it
 # does nothing and needs no network.  Without apt it only names the packages.
 #
-#   build                  compiler and libraries; all other modes but arm64 include these
+# minidb needs GCC 16.  Where apt has none, as in Debian 12, it comes from conda-forge if micromamba
+# is installed (compiler.sh).
+#
+#   build                  GCC 16 and libraries; all other modes but arm64 include these
 #   check                  Python
 #   install, deb           what writes manual pages, and packages
-#   test                   Redis, and its clients for C, Python and Node.js
+#   test                   Redis, and its clients for C, Python and Node.js 26
 #   coverage               those of test, gcovr, and what earlier releases are built with
 #   test-all               also linters, sanitizers, job queues, compilers for musl and arm64
 #   ci                     also what tests are skipped without: promtool, chromium, Go, newer peers,
@@ -20,7 +23,8 @@ cd "$(dirname "$0")/.."
 # What a user needs is looked for by trying it (libraries.sh), wherever it has come from.
 features="
 feature     apt-get          dnf                 apk              pacman
-compiler    gcc,libc6-dev    gcc                 gcc,musl-dev     gcc
+libc        libc6-dev        glibc-devel         musl-dev         glibc
+ar          binutils         binutils            binutils         binutils
 make        make             make                make             make
 pkg-config  pkgconf          pkgconf-pkg-config  pkgconf          pkgconf
 coreutils   coreutils        coreutils           coreutils        coreutils
@@ -40,27 +44,28 @@ python3     python3          python3             python3          python
 help2man    help2man         help2man            help2man         help2man"
 
 # What only developers need goes by Debian's names.
-arm64_packages="make pkgconf gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user"
-deb_packages="help2man python3 debhelper"
-sandbox_packages="bubblewrap iproute2 python3-yaml"
+arm64_packages=(make pkgconf clang-22 binutils-aarch64-linux-gnu libc6-dev-arm64-cross
+                libgcc-12-dev-arm64-cross qemu-user)
+deb_packages=(help2man python3 debhelper)
+sandbox_packages=(bubblewrap iproute2 python3-yaml)
 # The releases that the tests build from git need these as well.
-released_packages="lua-cjson-dev lua-bitop-dev"
-test_packages="git lld openssl strace iproute2 tzdata python3 redis-server redis-tools python3-redis
-               libhiredis-dev"
-rest_packages="clang clang-format clang-tidy flake8 mypy python3-typeshed shellcheck
-               libclang-rt-dev libasan8 libubsan1 libtsan2 musl-tools
-               man-db $deb_packages $released_packages $sandbox_packages
+released_packages=(gcc-12 lua-cjson-dev lua-bitop-dev)
+# The system's own gcc, of any version, compiles the programs that stand for our users'.
+test_packages=(git gcc lld openssl strace iproute2 tzdata python3 redis-server redis-tools
+               python3-redis libhiredis-dev)
+rest_packages=(clang-22 clang-format-22 clang-tidy-22 libclang-rt-22-dev
+               flake8 mypy python3-typeshed shellcheck musl-tools
+               man-db "${deb_packages[@]}" "${released_packages[@]}" "${sandbox_packages[@]}"
                python3-django-redis python3-channels-redis python3-limits
                php-cli php-redis php-illuminate-queue php-illuminate-redis php-illuminate-events
-               php-predis python3-celery python3-rq ruby-sidekiq redis-redisearch rclone"
-ci_packages="golang-gopkg-redis.v5-dev ruby-railties ruby-activejob php-laravel-framework haproxy
-             curl"
-container_packages="buildah mmdebstrap etcd-server openssl rclone $sandbox_packages"
-bench_packages="redis-server redis-tools libhiredis-dev python3 etcd-server
-                python3-numpy python3-hnswlib python3-faiss redis-redisearch"
+               php-predis python3-celery python3-rq ruby-sidekiq redis-redisearch rclone)
+ci_packages=(golang-gopkg-redis.v5-dev ruby-railties ruby-activejob php-laravel-framework haproxy
+             curl buildah)
+container_packages=(buildah mmdebstrap etcd-server openssl rclone "${sandbox_packages[@]}")
+bench_packages=(redis-server redis-tools libhiredis-dev python3 etcd-server
+                python3-numpy python3-hnswlib python3-faiss redis-redisearch)
 # These may come from elsewhere: looked for by command.
-test_commands="node:nodejs npm:npm"
-ci_commands="promtool:prometheus chromium:chromium go:golang-go"
+ci_commands=(promtool:prometheus chromium:chromium go:golang-go)
 # From conda-forge, since Debian has none as new: the folder in build/peers, and the package.
 peers="valkey:valkey-server=9.1 redis:redis-server=8.8 rclone:rclone=1.73
        actionlint:actionlint=1.7"
@@ -74,11 +79,10 @@ has() { command -v "$1" >/dev/null; }
 # Of the build, and of these commands.
 missing_features() {
     local name
-    echo 'int main(void) { return 0; }' | ${CC:-gcc} -x c - -o /dev/null 2>/dev/null ||
-        echo compiler
+    echo 'int main(void) { return 0; }' | $CC -x c - -o /dev/null 2>/dev/null || echo libc
     [[ $(ln --help 2>&1) = *--relative* ]] || echo coreutils
     has "${PKG_CONFIG:-pkg-config}" || echo pkg-config
-    for name in make cmp "$@"; do
+    for name in make cmp ar "$@"; do
         has "$name" || echo "${name##*/}"
     done
     tools/libraries.sh missing
@@ -99,7 +103,7 @@ packages_of() { # MANAGER FEATURE...
 
 # For this machine's package manager, or else for each.
 name_packages() { # FEATURE...
-    local ways=("apt-get install" "dnf install" "apk add" "pacman -S") way
+    local ways=("apt-get install" "dnf install" "apk add" "pacman -S") way names
     for way in "${ways[@]}"; do
         if has "${way% *}"; then
             ways=("$way")
@@ -107,7 +111,8 @@ name_packages() { # FEATURE...
     done
     say "missing: $*.  Please run, as root:"
     for way in "${ways[@]}"; do
-        echo "    $way" $(packages_of "${way% *}" "$@") >&2
+        mapfile -t names < <(packages_of "${way% *}" "$@")
+        echo "    $way ${names[*]}" >&2
     done
 }
 
@@ -139,10 +144,10 @@ install_packages() {
         say "neither root nor sudo: please run  apt-get install $*"
         exit 1
     fi
-    local apt="env DEBIAN_FRONTEND=noninteractive apt-get -q"
-    apt="$apt -o Acquire::Retries=3 -o DPkg::Lock::Timeout=300"
-    as_root $apt update </dev/null >&2 || say "apt-get update failed; trying with what is known"
-    as_root $apt install -y --no-install-recommends "$@" </dev/null >&2 || {
+    local apt=(as_root env DEBIAN_FRONTEND=noninteractive apt-get -q -o Acquire::Retries=3
+        -o DPkg::Lock::Timeout=300)
+    "${apt[@]}" update </dev/null >&2 || say "apt-get update failed; trying with what is known"
+    "${apt[@]}" install -y --no-install-recommends "$@" </dev/null >&2 || {
         say "could not install: $*"
         exit 1
     }
@@ -164,8 +169,35 @@ stop_services() {
     done
 }
 
-# Client libraries of Node.js, pinned by tests/e2e/package-lock.json, into build/node.  They ask for
-# Node.js 20 and work with Debian's 18.
+# A compiler that the user has chosen is only checked.  Sets CC to the command.
+provide_compiler() {
+    local compiler
+    read -ra compiler <<<"${CC:-gcc}"
+    if [ "${compiler[*]}" = gcc ] && ! tools/compiler.sh check 2>/dev/null; then
+        if apt-cache show gcc-16 >/dev/null 2>&1; then
+            install_packages gcc-16
+        elif has micromamba; then
+            say "installing GCC 16 from conda-forge as /usr/local/bin/gcc-16"
+            as_root env PATH="$PATH" tools/compiler.sh install
+        fi
+    fi
+    tools/compiler.sh check "${compiler[@]}"
+    CC=$(tools/compiler.sh name "${compiler[@]}")
+    export CC
+}
+
+# Debian's is too old.
+require_node() {
+    local version
+    version=$(node -p 'parseInt(process.versions.node)' 2>/dev/null) || true
+    if ((${version:-0} < 26)) || ! has npm; then
+        say "the tests need Node.js 26 or later with npm on the PATH, and found ${version:-none}." \
+            " Get it from nodejs.org, or by  micromamba create -p DIR -c conda-forge nodejs=26"
+        exit 1
+    fi
+}
+
+# Client libraries of Node.js, pinned by tests/e2e/package-lock.json, into build/node.
 install_node_modules() {
     local to=build/node
     if cmp -s tests/e2e/package-lock.json $to/installed-lock.json; then
@@ -174,8 +206,7 @@ install_node_modules() {
     say "installing Node.js clients into $to: those of tests/e2e/package.json"
     mkdir -p $to
     cp tests/e2e/package.json tests/e2e/package-lock.json $to/
-    (cd $to && npm ci --no-audit --no-fund --ignore-scripts --engine-strict=false \
-        --loglevel=error </dev/null >&2) || {
+    (cd $to && npm ci --no-audit --no-fund --ignore-scripts --loglevel=error </dev/null >&2) || {
         say "npm ci failed in $to"
         exit 1
     }
@@ -183,20 +214,21 @@ install_node_modules() {
 }
 
 # Debian's libraries for arm64, unpacked in build/foreign: the system's packages stay as they are.
-# The C library comes with the cross compiler.
+# The C library is among `arm64_packages`.
 unpack_arm64() {
     local to="$PWD/build/foreign/aarch64" file libraries
-    libraries=$(packages_of apt-get jansson xxhash ssl lzf stemmer utf8proc edit lua jemalloc)
-    if [ "$(cat "$to/unpacked" 2>/dev/null)" = "$libraries" ]; then
+    mapfile -t libraries < <(
+        packages_of apt-get jansson xxhash ssl lzf stemmer utf8proc edit lua jemalloc)
+    if [ "$(cat "$to/unpacked" 2>/dev/null)" = "${libraries[*]}" ]; then
         return
     fi
-    say "unpacking libraries for arm64 into build/foreign:" $libraries
+    say "unpacking libraries for arm64 into build/foreign: ${libraries[*]}"
     rm -rf "$to" && mkdir -p "$to"/apt/{lists,archives}/partial && touch "$to/apt/status"
     local apt=(apt-get -qq -o APT::Architecture=arm64 -o APT::Architectures=arm64
         -o Dir::State="$to/apt" -o Dir::State::status="$to/apt/status" -o Dir::Cache="$to/apt"
         -o Debug::NoLocking=1 -o Acquire::Retries=3 -o APT::Sandbox::User="$(id -un)")
     "${apt[@]}" update </dev/null >&2 || say "apt-get update failed; trying with what is known"
-    "${apt[@]}" install -y --download-only --no-install-recommends $libraries </dev/null >&2
+    "${apt[@]}" install -y --download-only --no-install-recommends "${libraries[@]}" </dev/null >&2
     rm -f "$to"/apt/archives/{libc6,libc-dev,libcrypt,linux-libc-dev}*.deb
     for file in "$to"/apt/archives/lib*.deb; do
         dpkg-deb --fsys-tarfile "$file" |
@@ -204,7 +236,7 @@ unpack_arm64() {
     done
     rm -rf "${to:?}"/{apt,share,usr}
     ln -s . "$to/usr" # pkg-config takes the folder for a root
-    echo "$libraries" >"$to/unpacked"
+    echo "${libraries[*]}" >"$to/unpacked"
 }
 
 install_peers() {
@@ -227,19 +259,22 @@ install_peers() {
     done
 }
 
-mode=${1:-} tools=${PYTHON:-/usr/bin/python3} packages="" commands=""
+mode=${1:-} tools=("${PYTHON:-/usr/bin/python3}") packages=() commands=()
 case $mode in
-build) tools="" ;;
+build) tools=() ;;
 check) ;;
-install) tools+=" help2man" ;;
-deb) packages=$deb_packages ;;
-test) packages=$test_packages commands=$test_commands ;;
-coverage) packages="$test_packages $released_packages gcovr" commands=$test_commands ;;
-test-all) packages="$test_packages $rest_packages" commands=$test_commands ;;
-ci) packages="$test_packages $rest_packages $ci_packages" commands="$test_commands $ci_commands" ;;
-bench) packages=$bench_packages ;;
-containers) packages=$container_packages ;;
-arm64) packages=$arm64_packages ;;
+install) tools+=(help2man) ;;
+deb) packages=("${deb_packages[@]}") ;;
+test) packages=("${test_packages[@]}") ;;
+coverage) packages=("${test_packages[@]}" "${released_packages[@]}" gcovr) ;;
+test-all) packages=("${test_packages[@]}" "${rest_packages[@]}") ;;
+ci)
+    packages=("${test_packages[@]}" "${rest_packages[@]}" "${ci_packages[@]}")
+    commands=("${ci_commands[@]}")
+    ;;
+bench) packages=("${bench_packages[@]}") ;;
+containers) packages=("${container_packages[@]}") ;;
+arm64) packages=("${arm64_packages[@]}") ;;
 *)
     echo "usage: tools/deps.sh" \
         "build|check|install|deb|test|coverage|test-all|ci|containers|bench|arm64" >&2
@@ -247,24 +282,27 @@ arm64) packages=$arm64_packages ;;
     ;;
 esac
 
-lacking=$([ "$mode" = arm64 ] || missing_features $tools)
+[ "$mode" = arm64 ] || provide_compiler
+case $mode in test | coverage | test-all | ci) require_node ;; esac
+mapfile -t lacking < <([ "$mode" = arm64 ] || missing_features "${tools[@]}")
 if has apt-get && has dpkg-query; then
-    wanted=$({
-        missing_packages $(packages_of apt-get $lacking) $packages
-        missing_commands $commands
+    mapfile -t -O ${#packages[@]} packages < <(packages_of apt-get "${lacking[@]}")
+    mapfile -t wanted < <({
+        missing_packages "${packages[@]}"
+        missing_commands "${commands[@]}"
     } | sort -u)
-    [ -z "$wanted" ] || install_packages $wanted
-    [ -z "$lacking" ] || lacking=$(missing_features $tools)
-    if [ -n "$lacking" ]; then
-        say "installed, but too old or not found with these settings:" $lacking
+    [ -z "${wanted[*]}" ] || install_packages "${wanted[@]}"
+    [ -z "${lacking[*]}" ] || mapfile -t lacking < <(missing_features "${tools[@]}")
+    if [ -n "${lacking[*]}" ]; then
+        say "installed, but too old or not found with these settings: ${lacking[*]}"
         exit 1
     fi
-elif [ -n "$lacking" ]; then
-    name_packages $lacking
+elif [ -n "${lacking[*]}" ]; then
+    name_packages "${lacking[@]}"
     exit 1
-elif [ -n "$packages" ]; then
-    say "without apt these are not looked for (Debian's names):" $packages \
-        $(missing_commands $commands)
+elif [ -n "${packages[*]}" ]; then
+    mapfile -t -O ${#packages[@]} packages < <(missing_commands "${commands[@]}")
+    say "without apt these are not looked for (Debian's names): ${packages[*]}"
     [ "$mode" != arm64 ] || exit 1
 fi
 

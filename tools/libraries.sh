@@ -22,7 +22,7 @@ lua       lua.h                lua_setfenv         lua5.1 lua-5.1 lua51 lua
 jemalloc  jemalloc/jemalloc.h  mallctl             jemalloc
 ucontext  ucontext.h           swapcontext         libucontext"
 
-read -ra compiler <<<"${CC:-gcc} ${CFLAGS:-} ${LDFLAGS:-}"
+read -ra compiler <<<"${CC:?} ${CFLAGS:-} ${LDFLAGS:-}"
 
 ask() { "${PKG_CONFIG:-pkg-config}" "$@" 2>/dev/null; }
 

@@ -106,12 +106,9 @@ class Tree:
     salt: str                       # of all but the source that a result depends on
 
     def paths(self) -> list[str]:
-        return sorted(str(path.relative_to(self.folder)) for path in self.folder.glob("src/**/*")
-                      if path.suffix in (".c", ".html"))
+        return sorted(str(path.relative_to(self.folder)) for path in self.folder.glob("src/**/*.c"))
 
     def preprocess(self, path: str) -> str:
-        if path.endswith(".html"):  # the build makes an array of a page
-            return f'const char page[] = "{digest((self.folder / path).read_text("utf-8"))}";'
         text = run(*self.compiler, "-Iinclude", "-Isrc", f"-D__FILE__={FILE}",
                    '-DMINIDB_REVISION=""', "-E", "-P", path, cwd=self.folder)
         return ASSERTION.sub('"", 0, ""', text)

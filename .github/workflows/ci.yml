@@ -1,4 +1,4 @@
-# Runs both tiers of tests on Debian 12.  .ci/run installs what they need.
+# Runs both tiers of tests on Debian 12, with GCC 16 and Node.js 26.  .ci/run installs the rest.
 name: CI
 
 on:
@@ -33,6 +33,14 @@ jobs:
           # The tests build earlier releases from the history.
           fetch-depth: 0
           persist-credentials: false
+      # Debian 12 has no GCC 16, so tools/deps.sh takes it from conda-forge, with micromamba.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+          micromamba-binary-path: /usr/local/bin/micromamba
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - run: .ci/run
       - uses: actions/upload-artifact@v6
         if: failure()

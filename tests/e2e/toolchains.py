@@ -1,13 +1,17 @@
-"""toolchains.py - compiles our programs in Go, Java and C# against client libraries that Debian
-does not have.  A variable names each library; docs/internals/DRILL.md says what it has to hold.
+"""toolchains.py - the compilers of the tests' own programs.
 
-Each function takes a folder that has the sources, and returns the command that runs the program.
+Those in Go, Java and C# need client libraries that Debian does not have.  A variable names each
+library; docs/internals/DRILL.md says what it has to hold.  Each function takes a folder that has
+the sources, and returns the command that runs the program.
 """
 import os
 import pathlib
 import shutil
 import subprocess
 
+# The GCC that builds minidb, which need not be called gcc.
+GCC = subprocess.check_output([pathlib.Path(__file__).parents[2] / "tools/compiler.sh", "name"],
+                              text=True).strip()
 PROJECT = """<Project Sdk="Microsoft.NET.Sdk">
   <PropertyGroup>
     <OutputType>Exe</OutputType>

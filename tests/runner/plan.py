@@ -279,7 +279,7 @@ CHECK = [
 PRECOMMIT = [*CHECK, dataclasses.replace(LINTERS, name="lint changed", env={"CHANGED": "1"}),
              PURITY]
 
-CROSS = ("CC=aarch64-linux-gnu-gcc",)
+CROSS = ("CC=clang --target=aarch64-linux-gnu",)
 EMULATED = names("minidb minidb-cli", "build/release-aarch64/emulated/")
 ARM64 = [
     Stage("arm64 unit", units("release-aarch64/emulated"), 1800, CROSS),

@@ -182,6 +182,17 @@ class Library(harness.TestCase):
         self.assertEqual(subprocess.run([os.path.join(self.home, "static")], check=False,
                                         capture_output=True).returncode, 2)
 
+    def test_the_header_is_c99(self):
+        compile_c(os.path.join(HEADER, "minidb", "minidb.h"), "-std=c99", "-pedantic-errors",
+                  "-fsyntax-only")
+
+    @harness.needs("gcc-12")
+    def test_an_older_compiler_links_the_archive(self):
+        program = os.path.join(self.home, "older")
+        compile_c(os.path.join(EXAMPLES, "counter.c"), os.path.join(LIBRARY, "libminidb.a"), "-o",
+                  program, compiler="gcc-12")
+        self.assertEqual(subprocess.run([program], check=False, capture_output=True).returncode, 2)
+
 
 if __name__ == "__main__":
     harness.main()

@@ -21,15 +21,15 @@ def run(*words):
 
 
 def make(*targets):
-    run("make", "CC=aarch64-linux-gnu-gcc", *(f"{BUILD}/{target}" for target in targets))
+    run("make", "CC=clang --target=aarch64-linux-gnu", *(f"{BUILD}/{target}" for target in targets))
 
 
-@harness.needs("aarch64-linux-gnu-gcc", "qemu-aarch64")
+@harness.needs("clang-22", "aarch64-linux-gnu-ld", "qemu-aarch64")
 @unittest.skipUnless(os.path.exists(os.path.join(harness.ROOT, "build/foreign/aarch64/unpacked")),
                      "there are no libraries for arm64 (tools/deps.sh arm64)")
 class Arm64(harness.TestCase):
-    def test_the_page_and_what_asks_the_machine_compile(self):
-        make("src/node/page.o", "src/io/linux/io_machine_info.o", "src/io/linux/io_usage.o")
+    def test_what_asks_the_machine_compiles(self):
+        make("src/io/linux/io_machine_info.o", "src/io/linux/io_usage.o")
 
     def test_checksums_are_right_and_by_the_processor(self):
         for name in ("bytes_test", "checksum_paths_test", "memory_checksum_test"):

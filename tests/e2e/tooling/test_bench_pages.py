@@ -10,6 +10,7 @@ from unittest import mock
 
 import e2e_path  # noqa: F401
 import harness
+from toolchains import GCC
 
 sys.path.insert(0, os.path.join(harness.ROOT, "bench"))
 import pages_bench                                                 # noqa: E402
@@ -61,11 +62,10 @@ class Pages(harness.TestCase):
             with pages_bench.others_at_work(self.one, self.data):
                 harness.await_true("a read", lambda: self.counts()[1] > reads)
 
-    @harness.needs("gcc")
     def test_a_client_in_another_zone_is_delayed(self) -> None:
         """No machine is too slow for a lower bound."""
         library = os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "zones.so")
-        subprocess.run(["gcc", "-D_GNU_SOURCE", "-shared", "-fPIC", "-pthread", "-o", library,
+        subprocess.run([GCC, "-D_GNU_SOURCE", "-shared", "-fPIC", "-pthread", "-o", library,
                         os.path.join(harness.ROOT, "bench/zones.c")], check=True)
         self.one.is_minidb = False
         with mock.patch.object(zones_bench, "LIBRARY", library), zones_bench.apart():

@@ -3,6 +3,7 @@
 packages.
 """
 
+import glob
 import os
 import shutil
 import subprocess
@@ -23,9 +24,17 @@ class Sources(harness.TestCase):
             os.makedirs(self.root, exist_ok=True)
             copy(path, os.path.join(self.root, name))
 
-    def make(self, *words):
+    def make(self, *words, env=None):
         return subprocess.run(["make", "--no-print-directory", *words], cwd=self.root, text=True,
-                              capture_output=True, timeout=500, check=False)
+                              env=env, capture_output=True, timeout=500, check=False)
+
+    def with_old_gcc(self):
+        """An environment like Debian 12's: `gcc` is version 12, and nothing can be installed."""
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        for name in set(os.listdir("/usr/bin")) - {"gcc", "gcc-16", "apt-cache", "micromamba"}:
+            os.symlink(f"/usr/bin/{name}", f"{folder}/{name}")
+        os.symlink(shutil.which("gcc-12"), f"{folder}/gcc")
+        return {"PATH": folder}
 
     def test_a_folder_with_spaces_in_its_name(self):
         result = self.make("CFLAGS=-O0", "build/release/machine/io_sim_disk.o",
@@ -67,6 +76,30 @@ class Sources(harness.TestCase):
         result = self.make("CFLAGS=-nostdinc")
         self.assertNotEqual(result.returncode, 0)
         self.assertRegex(result.stderr, r"\A[^\n]*tools/deps.sh build[^\n]*\n\Z")
+
+    @harness.needs("gcc-12")
+    def test_an_old_compiler_gets_one_line_and_compiles_nothing(self):
+        env = self.with_old_gcc()
+        for words in ["-j2"], ["run"], ["install"], ["deb"], ["lib"], ["pgo"]:
+            result = self.make(*words, env=env)
+            self.assertNotEqual(result.returncode, 0)
+            said = [line for line in result.stderr.splitlines() if "] Error" not in line]
+            self.assertEqual(len(said), 1, result.stderr)
+            self.assertRegex(said[0], "needs GCC 16 or later, but gcc is GCC 12.*micromamba")
+        self.assertEqual(glob.glob("**/*.o", root_dir=self.root, recursive=True), [])
+
+    @harness.needs("gcc-12", "micromamba")
+    def test_the_compiler_that_is_installed_builds_programs_that_do_not_need_it(self):
+        prefix = self.enterContext(tempfile.TemporaryDirectory(prefix="minidb-gcc-"))
+        subprocess.run(["tools/compiler.sh", "install", prefix], cwd=self.root, check=True)
+        program = "build/release/tests/base/bytes_test"
+        env = self.with_old_gcc()
+        result = self.make("CFLAGS=-O0", program, env=env | {"PATH": f"{prefix}/bin:{env['PATH']}"})
+        self.assertEqual((result.returncode, result.stderr), (0, ""))
+        self.assertNotIn(prefix, subprocess.check_output(["readelf", "-d", program], cwd=self.root,
+                                                         text=True))
+        shutil.rmtree(f"{prefix}/lib")
+        subprocess.run([program], cwd=self.root, check=True, capture_output=True)
 
 
 if __name__ == "__main__":

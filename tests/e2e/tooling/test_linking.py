@@ -5,14 +5,17 @@ The libraries are copies, so most objects of build/release are used again.
 
 import glob
 import os
+import platform
 import re
 import shutil
 import subprocess
 import tempfile
+from unittest import mock
 
 import e2e_path  # noqa: F401
 import cluster
 import harness
+from toolchains import GCC
 
 MODULES = {"jansson": "jansson*.h", "libxxhash": "xxhash.h", "libssl": "openssl",
            "libcrypto": "*/openssl", "liblzf": "liblzf/*.h", "libedit": "histedit.h",
@@ -22,7 +25,7 @@ MODULES = {"jansson": "jansson*.h", "libxxhash": "xxhash.h", "libssl": "openssl"
 COMPILED_AGAIN = ("base/hash", "base/mem", "rdb/rdb_string", "services/script/lua_overrides",
                   "base/hmac")
 TOOLS = ("as ld ar make pkg-config bash sh awk cat cmp cp cut date dirname find grep ln mkdir mv "
-         "nproc od rm sed sort touch uname").split()
+         "nproc rm sed sort touch uname").split()
 
 
 def run(*words, cwd=harness.ROOT, **options):
@@ -46,9 +49,9 @@ def of_make(text, *settings):
 def copy_headers(to):
     """Of the libraries, without those of glibc."""
     os.makedirs(to)
-    machine = output("gcc", "-dumpmachine")
+    multiarch = f"{platform.machine()}-linux-gnu/"
     for pattern in (*MODULES.values(), "*/lua5.1*.h"):
-        output("cp", "-rL", *glob.glob("/usr/include/" + pattern.replace("*/", machine + "/")), to)
+        output("cp", "-rL", *glob.glob("/usr/include/" + pattern.replace("*/", multiarch)), to)
 
 
 @harness.needs("dpkg")      # Debian's files are the material
@@ -67,8 +70,9 @@ class Prefix(Case):
         copy_headers(f"{self.home}/include")
         for folder in self.env.values():
             os.mkdir(folder)
-        for tool in ("gcc", *TOOLS):
+        for tool in TOOLS:
             os.symlink(shutil.which(tool, path=os.defpath), f"{self.home}/bin/{tool}")
+        os.symlink(shutil.which(GCC), f"{self.home}/bin/{GCC}")
         for module in MODULES:
             name = module.removeprefix("lib")
             output("cp", "-L", *glob.glob(f"{self.libdir}/lib{name}.so*"), f"{self.home}/lib")
@@ -148,7 +152,7 @@ class Mislinked(Case):
         output("rm", "-f", "src/liblua.a", cwd=self.home)
         output("ar", "rcs", "src/liblua.a", "merged.o",
                *(name for name in self.objects if name not in merged), cwd=self.home)
-        output("gcc", "-s", *self.words, "-o", f"{self.home}/minidb")
+        output(GCC, "-s", *self.words, "-o", f"{self.home}/minidb")
         return f"{self.home}/minidb"
 
     def assert_refused(self, program, flaw):
@@ -186,6 +190,7 @@ class Musl(Case):
     def test_all_sources_compile(self):
         """Debian has none of the libraries for musl, so nothing is linked."""
         copy_headers(f"{self.home}/include")
+        self.enterContext(mock.patch.dict(os.environ, REALGCC=GCC))     # which musl-gcc runs
         result = run("musl-gcc", *of_make("$(FLAGS)", "CC=musl-gcc", "WERROR=1"), "-O0",
                      "-fsyntax-only", "-Isrc", "-Iinclude", "-isystem", f"{self.home}/include",
                      *glob.glob("src/**/*.c", root_dir=harness.ROOT, recursive=True))
