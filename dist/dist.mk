@@ -132,6 +132,14 @@ pack: $(tarball)/bin/minidb $(tarball)/bin/minidb-cli
 	@$(with_libs) dist/tarball.sh $(tarball) $(COMMITTED) $(filter %.a,$(packed_libs)) $(xxhash_h)
 
 # ── release ─────────────────────────────────────────────────────────────────────────────────────
-.PHONY: release
-release:                           ## build the last commit's sources, tarball, packages and checksums in build/publish
+.PHONY: release try-release
+release:                           ## build the last commit's sources, tarball, packages and checksums in build/publish, and try them (root)
+	@[ $$(id -u) = 0 ] || { echo "a release is tried in containers, which needs root" >&2; exit 1; }
 	@dist/release.sh minidb-$(VERSION) $(BUILD)
+# FILES is the folder with the packages and the tarball.  A test that is skipped counts as failed.
+try-release:
+	@tools/deps.sh containers
+	@for name in packages image; do \
+	  RELEASE_FILES='$(FILES)' $(PYTHON) tests/containers/test_$$name.py | tee build/tried; \
+	  tail -1 build/tried | grep -qx '[0-9]* passed, 0 failed'; \
+	done

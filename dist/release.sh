@@ -2,7 +2,8 @@
 # release.sh NAME BUILD — builds all files of a release in build/publish, with their checksums.
 #
 # The programs are built from the tarball of the sources.  So that tarball is known to be complete,
-# and no old object or untracked file gets into them.  A run that fails leaves no build/publish.
+# and no old object or untracked file gets into them.  The packages, the tarball and the image then
+# have to run in a clean Debian 12.  A run that fails leaves no build/publish.
 set -euo pipefail
 export LC_ALL=C
 cd "$(dirname "$0")/.."
@@ -30,6 +31,7 @@ for target in deb dist; do
         fail "the profile-guided build has failed; BUILD=release goes without it"
 done
 mv "$work/$name"/build/{deb/*.deb,dist/*.tar.gz} $work
+make --no-print-directory -C "$work/$name" try-release FILES=..
 rm -rf "${work:?}/$name"
 
 sums=$(cd $work && sha256sum -- *)

@@ -30,7 +30,8 @@ jobs:
     container:
       # The packages are for Debian 12, and the tarball needs no newer glibc than it has.
       image: debian:12
-      options: --init
+      # The release is tried in containers of its own.
+      options: --init --privileged
     steps:
       - name: Install git, without which the checkout is no commit
         run: |
@@ -39,6 +40,11 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      # Debian 12 has no GCC 16, so tools/deps.sh takes it from conda-forge, with micromamba.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+          micromamba-binary-path: /usr/local/bin/micromamba
       - run: |
           git config --global --add safe.directory "$PWD"
           tools/deps.sh deb

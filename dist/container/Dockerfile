@@ -2,11 +2,18 @@
 #
 #   docker build -f dist/container/Dockerfile -t minidb .
 ARG BASE=debian:12-slim
+ARG MICROMAMBA=mambaorg/micromamba:2
 
+FROM $MICROMAMBA AS micromamba
+
+# Debian 12 has no GCC 16, so deps.sh takes it from conda-forge, with micromamba.
 FROM $BASE AS build
+COPY --from=micromamba /bin/micromamba /usr/local/bin/
 WORKDIR /src
-COPY tools/deps.sh tools/libraries.sh tools/
-RUN tools/deps.sh build
+COPY tools tools
+RUN apt-get update \
+ && apt-get install -y --no-install-recommends ca-certificates \
+ && tools/deps.sh build
 COPY . .
 # Id and time of the commit, for `minidb --version`: git log -1 --format='%H %ct'
 ARG COMMIT=

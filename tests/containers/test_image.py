@@ -1,53 +1,30 @@
 #!/usr/bin/python3
-"""The Dockerfile, built by buildah on a base that mmdebstrap makes of Debian's packages (or on the
-tar file that $BASE_TAR names), so that no registry is needed.
-"""
+"""The Dockerfile, built on a clean Debian 12 and with this machine's micromamba."""
 
 import json
-import os
-import subprocess
+import shutil
 import sys
-import tempfile
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "e2e"))
-
-import harness                                                     # noqa: E402
+import debian
+import harness
 
 COMMIT = "0123456789abcdef"
 
 
-def run(*words, status=0, **env):
-    done = subprocess.run(words, cwd=harness.ROOT, capture_output=True, text=True, timeout=1500,
-                          env={**os.environ, **env}, check=False)
-    if done.returncode != status:
-        raise AssertionError(f"{words}: {done.returncode}\n{(done.stdout + done.stderr)[-4000:]}")
-    return (done.stdout or done.stderr).strip()
-
-
-@harness.needs("buildah", "mmdebstrap")
-class Image(harness.TestCase):
-    @classmethod
-    def buildah(cls, *words, status=0):
-        return run("buildah", "--root", f"{cls.home}/root", "--runroot", f"{cls.home}/run",
-                   "--storage-driver", "vfs", *words, status=status, BUILDAH_ISOLATION="chroot",
-                   BUILDAH_FORMAT="docker")
-
+@harness.needs("mmdebstrap", "micromamba")
+class Image(debian.Containers):
     @classmethod
     def setUpClass(cls):
-        cls.home = cls.enterClassContext(tempfile.TemporaryDirectory(prefix="minidb-image-"))
-        base = os.environ.get("BASE_TAR", f"{cls.home}/base.tar")
-        if not os.path.exists(base):
-            run("mmdebstrap", "--variant=minbase", "bookworm", base)
-        empty = cls.buildah("from", "scratch")
-        cls.buildah("add", empty, base, "/")
-        cls.buildah("commit", "--rm", empty, "localhost/base")
-        cls.buildah("build", "--pull-never", "--build-arg", "BASE=localhost/base", "--build-arg",
-                    f"COMMIT={COMMIT} 0", "-f", "dist/container/Dockerfile", "-t", "minidb", ".")
+        super().setUpClass()
+        cls.make_base()
+        cls.make_image("localhost/micromamba", {shutil.which("micromamba"): "/bin/micromamba"})
+        cls.buildah("build", "--pull-never", f"--build-arg=BASE={debian.BASE}",
+                    "--build-arg=MICROMAMBA=localhost/micromamba", f"--build-arg=COMMIT={COMMIT} 0",
+                    "-f", "dist/container/Dockerfile", "-t", "minidb", ".")
         cls.container = cls.buildah("from", "--pull-never", "localhost/minidb")
 
-    def inside(self, *words, status=0):
-        return self.buildah("run", self.container, "--", *words, status=status)
+    def test_a_node_serves(self):
+        self.assert_a_node_serves("/usr/local/bin")
 
     def test_it_is_not_root_and_knows_its_commit(self):
         self.assertEqual(self.inside("id", "-un"), "minidb")
@@ -65,11 +42,11 @@ class Image(harness.TestCase):
         self.assertIn("requirepass", self.inside(*command, "--check-config", status=1))
 
     def test_a_cluster_runs_on_its_files(self):
-        said = run(sys.executable, "tests/e2e/tooling/test_compose.py",
-                   IMAGE_ROOT=self.buildah("mount", self.container))
+        said = debian.run(sys.executable, "tests/e2e/tooling/test_compose.py",
+                          IMAGE_ROOT=self.buildah("mount", self.container))
         if "SKIPPED" in said:
             self.skipTest(said.splitlines()[0])
 
 
 if __name__ == "__main__":
-    harness.main(skip=os.geteuid() != 0 and "root is needed")
+    debian.main()

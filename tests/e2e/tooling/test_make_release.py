@@ -18,6 +18,7 @@ MAKEFILE = """
 release: ; @dist/release.sh tiny-1 $(or $(BUILD),release)
 deb: ; @mkdir -p build/deb && echo $(BUILD) *.c >build/deb/tiny.deb
 dist: ; @mkdir -p build/dist && $(or $(PACK),touch) build/dist/tiny-1-linux.tar.gz
+try-release: ; @$(or $(TRY),test) -f $(FILES)/tiny.deb
 .PHONY: dist
 """
 STUB = """#!/bin/bash
@@ -60,6 +61,7 @@ class Release(harness.TestCase):
     def test_a_failure_leaves_nothing_to_publish(self):
         self.assertEqual(self.shell("make release"), (0, ""))
         for line, why in (("make release PACK=false", "dist] Error"),
+                          ("make release TRY=false", "try-release] Error"),
                           ("make release BUILD=pgo", "profile-guided build has failed"),
                           ("echo >main.c; make release", "commit or stash"),
                           ("rm -rf .git; make release", "no git checkout")):
