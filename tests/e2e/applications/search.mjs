@@ -173,13 +173,8 @@ async function langGraph() {
         .addEdge(START, "ask").addEdge("ask", "hear").compile({ checkpointer }));
     const [thread, other] = ["ada@example.org, chat-1", "2"].map(
         (thread_id) => ({ configurable: { thread_id } }));
-    const steps = async (config, filter) => {
-        const found = [];
-        for await (const state of graphs[0].getStateHistory(config, { filter, limit: 100 })) {
-            found.push(state.metadata.step);
-        }
-        return found;
-    };
+    const steps = (config, filter) => Array.fromAsync(
+        graphs[0].getStateHistory(config, { filter, limit: 100 }), (state) => state.metadata.step);
     let rounds = 0;
     return async () => {
         await graphs[0].invoke({ said: ["hello"] }, thread);
@@ -288,11 +283,10 @@ const applications = {
     "node-redis RESP2": await nodeRedis(2), "node-redis RESP3": await nodeRedis(3),
 };
 for await (const _ of createInterface({ input: process.stdin })) {
-    let round;
-    await new Promise((midway) => {
-        round = Promise.all(Object.entries(applications).map(([name, run]) => run(midway).then(
-            () => [name, null], (error) => [name, error.stack ?? `${error}`]))).finally(midway);
-    });
+    const { promise: isMidway, resolve: midway } = Promise.withResolvers();
+    const round = Promise.all(Object.entries(applications).map(([name, run]) => run(midway).then(
+        () => [name, null], (error) => [name, error.stack ?? `${error}`]))).finally(midway);
+    await isMidway;
     console.log("midway");
     console.log(JSON.stringify(Object.fromEntries(await round)));
 }

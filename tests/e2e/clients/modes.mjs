@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
 import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
 
 const require = createRequire(process.argv[2] + "/");
 const [sentinels, slots, listed] = process.argv.slice(3).map(
@@ -39,7 +40,7 @@ async function retried(key, request) {
             return await request();
         } catch (error) {
             console.error(key, String(error));
-            await new Promise((resolve) => setTimeout(resolve, 100));
+            await sleep(100);
         }
     }
 }

@@ -8,11 +8,11 @@
 // are back, every worker must get through.
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
+import { setTimeout as sleep } from "node:timers/promises";
 
 const [, , where, kind, seconds, ...ports] = process.argv;
 const require = createRequire(where + "/");
 const nodes = ports.map((port) => ({ host: "127.0.0.1", port: Number(port) }));
-const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 async function openIoredis() {
     const { Cluster } = require("ioredis");

@@ -48,11 +48,8 @@ async function batch(client, resp) {
     const gets = Array.from({ length: 1000 }, (_, i) => client.get(`many:${i}`));
     (await Promise.all(gets)).forEach((value, i) => assert.equal(value, `${i + 1}x`));
 
-    const names = new Set();
-    for await (const keys of client.scanStream({ match: `io:${resp}:many:*`, count: 300 })) {
-        keys.forEach((key) => names.add(key));
-    }
-    assert.equal(names.size, 1000);
+    const pages = client.scanStream({ match: `io:${resp}:many:*`, count: 300 });
+    assert.equal(new Set((await Array.fromAsync(pages)).flat()).size, 1000);
 }
 
 async function admin(client, resp) {

@@ -47,10 +47,8 @@ async function batch(client, p) {
     }
     const replies = await Promise.all(sets);
     replies.forEach((reply, i) => assert.equal(reply, i % 2 ? `${(i - 1) / 2}` : "OK"));
-    const names = new Set();
-    for await (const keys of client.scanIterator({ MATCH: `${p}many:*`, COUNT: 500 })) {
-        keys.forEach((key) => names.add(key));
-    }
+    const pages = client.scanIterator({ MATCH: `${p}many:*`, COUNT: 500 });
+    const names = new Set((await Array.fromAsync(pages)).flat());
     assert.equal(names.size, 2000);
     assert.equal(await client.del([...names]), 2000);
 }

@@ -53,5 +53,5 @@ for await (const line of createInterface({ input: process.stdin })) {
             await sleep(10);
         }
     }
-    console.log(JSON.stringify({ ...done, errors }, true));
+    console.log(JSON.stringify({ ...done, errors }));
 }

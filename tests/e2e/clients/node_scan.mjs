@@ -9,20 +9,14 @@ import { createRequire } from "node:module";
 const [, , where, kind, mode, pattern, count, ...ports] = process.argv;
 const require = createRequire(where + "/");
 const nodes = ports.map((port) => ({ host: "127.0.0.1", port: Number(port) }));
-const found = [];
-
-async function readStream(stream) {
-    for await (const keys of stream) {
-        found.push(...keys);
-    }
-}
+const pages = [];
 
 async function scanIoredis() {
     const { Cluster, Redis } = require("ioredis");
     const client = mode === "cluster" ? new Cluster(nodes) : new Redis(nodes[0]);
     await new Promise((resolve) => client.once("ready", resolve));
     for (const node of mode === "cluster" ? client.nodes("master") : [client]) {
-        await readStream(node.scanStream({ match: pattern, count: Number(count) }));
+        pages.push(await Array.fromAsync(node.scanStream({ match: pattern, count: +count })));
     }
     client.disconnect();
 }
@@ -37,13 +31,11 @@ async function scanRedis() {
         ? await Promise.all(client.masters.map((master) => client.nodeClient(master)))
         : [client];
     for (const one of clients) {
-        for await (const keys of one.scanIterator({ MATCH: pattern, COUNT: Number(count) })) {
-            found.push(...keys);
-        }
+        pages.push(await Array.fromAsync(one.scanIterator({ MATCH: pattern, COUNT: +count })));
     }
     client.destroy();
 }
 
 await (kind === "ioredis" ? scanIoredis() : scanRedis());
-console.log(JSON.stringify(found));
+console.log(JSON.stringify(pages.flat(2)));
 process.exit(0);
