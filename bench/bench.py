@@ -23,7 +23,7 @@ import elastic_bench
 from servers import MINIDB, Table, fill, load, minidb, progress, redis
 
 
-def bench_start(table, options, directory):
+def bench_start(table: Table, options: argparse.Namespace, directory: str) -> None:
     keys = 1_000_000 if options.quick else 5_000_000
     path = os.path.join(directory, "start")
     ours = minidb(path)
@@ -33,8 +33,9 @@ def bench_start(table, options, directory):
                    directory=theirs_dir)
     for s in (ours, theirs):
         fill(s, keys)
+        # With two generations of snapshots, the log before them is no longer needed.
         s.command("SAVE")
-        s.command("SAVE")  # two generations: the log before them is no longer needed
+        s.command("SAVE")
         s.stop()
     pairs = []
     for i in range(3 if options.quick else 5):
@@ -51,7 +52,7 @@ def bench_start(table, options, directory):
               statistics.median(b for _, b in pairs), "s")
 
 
-def bench_always(table, options, directory):
+def bench_always(table: Table, options: argparse.Namespace, directory: str) -> None:
     path = os.path.join(directory, "redis-always")
     os.makedirs(path, exist_ok=True)
     ours = minidb(os.path.join(directory, "always"), "--appendfsync", "always")
@@ -68,7 +69,7 @@ def bench_always(table, options, directory):
               statistics.median(b for _, b in pairs), "op/s")
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("--quick", action="store_true", help="fewer and smaller slices")

@@ -20,6 +20,7 @@ sockets, and (with `always`) the sync of three logs.
 etcd gets its puts over gRPC from etcd_put.py.  That is Python, so the output says how much of its
 core it used: below 1 it was not what limited etcd.
 """
+import argparse
 import contextlib
 import json
 import os
@@ -29,17 +30,18 @@ import sys
 import tempfile
 import time
 import urllib.request
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from typing import Any
 
-from servers import (KEYS, LOAD_CORE, MINIDB, VALUE_BYTES, Process, Server, cpu_of, fill, free_port,
-                     load, progress, redis)
+from servers import (KEYS, LOAD_CORE, MINIDB, VALUE_BYTES, Process, Server, Table, cpu_of, fill,
+                     free_port, load, progress, redis)
 
 NODES = 3
 CLIENTS = 50
 IDLE_S = 10
 
 
-def bench_cluster(table, options, directory):
+def bench_cluster(table: Table, options: argparse.Namespace, directory: str) -> None:
     slices = 3 if options.quick else 9
     print("three nodes on core 0, load on core 1, the load to each node in turn")
     theirs = redis()
@@ -62,7 +64,8 @@ def bench_cluster(table, options, directory):
 
 # ── the rows ──────────────────────────────────────────────────────────────────────────────────────
 
-def bench_set(table, nodes, theirs, sync, must, slices, aware_of=None):
+def bench_set(table: Table, nodes: list[Server], theirs: Server, sync: str,
+              must: Sequence[tuple[str, str]], slices: int, aware_of: str | None = None) -> None:
     clients = "cluster-aware clients" if aware_of else "clients of one node"
     for (pipeline, ours_requests, theirs_requests), (must_be, aim) in zip(
             ((1, 30_000, 100_000), (16, 150_000, 500_000)), must):
@@ -78,8 +81,8 @@ def bench_set(table, nodes, theirs, sync, must, slices, aware_of=None):
                   "us/op")
 
 
-def bench_lease(table, nodes, theirs, slices):
-    """STRONG GETs by lease: of keys that the node asked leads."""
+def bench_lease(table: Table, nodes: list[Server], theirs: Server, slices: int) -> None:
+    """Measures STRONG GETs that a node answers under its lease, because it leads their keys."""
     leader = next(node for node in nodes if node.name == ask(nodes[0], "ROUTE k")["leader"])
     for pipeline, requests, must, aim in ((1, 100_000, "1.05", "0.80"),
                                           (16, 500_000, "0.75", "0.50")):
@@ -92,7 +95,7 @@ def bench_lease(table, nodes, theirs, slices):
                   [a / b for a, b in pairs], median(pairs, 0), median(pairs, 1), "us/op")
 
 
-def bench_etcd(table, nodes, slices, directory):
+def bench_etcd(table: Table, nodes: list[Server], slices: int, directory: str) -> None:
     theirs = etcd_cluster(os.path.join(directory, "etcd"))
     pairs, cpu, shares = [], [], []
     for i in range(slices):
@@ -112,8 +115,8 @@ def bench_etcd(table, nodes, slices, directory):
           "of its own core)")
 
 
-def bench_idle(table, nodes):
-    """Nothing to do."""
+def bench_idle(table: Table, nodes: list[Server]) -> None:
+    """Measures the CPU time of nodes that get no requests."""
     time.sleep(3)
     progress(f"idle for {IDLE_S} s")
     before, begun = [node.cpu_s() for node in nodes], time.monotonic()
@@ -124,14 +127,14 @@ def bench_idle(table, nodes):
               statistics.median(shares), 0.0, "%")
 
 
-def median(pairs, at):
+def median(pairs: Sequence[tuple[float, float]], at: int) -> float:
     return statistics.median(pair[at] for pair in pairs)
 
 
 # ── minidb ────────────────────────────────────────────────────────────────────────────────────────
 
-def minidb_cluster(directory, *extra, program=MINIDB, strong_reads="lease",
-                   count=NODES, has_slot_port=True) -> list[Server]:
+def minidb_cluster(directory: str, *extra: str, program: str = MINIDB, strong_reads: str = "lease",
+                   count: int = NODES, has_slot_port: bool = True) -> list[Server]:
     seed_port, nodes = free_port(), []
     for number in range(1, count + 1):
         port, slot_port = free_port(), free_port()
@@ -161,15 +164,18 @@ def cluster_of(count: int, *options: str, program: str = MINIDB,
                 node.process.wait()
 
 
-def ask(server, command):
-    """JSON: the answer's data."""
+def ask(server: Server, command: str) -> Any:
+    """Sends a CLUSTER command as a JSON line, and returns the reply's `data`, whose shape depends
+    on the command."""
     with server.connect() as s:
         s.sendall(json.dumps({"type": "CLUSTER", "command": command}).encode() + b"\n")
         return json.loads(s.makefile("rb").readline())["data"]
 
 
-def wait_still(node, still_s=3.0, timeout_s=90, count=NODES):
-    """Until every partition has a leader, leaders are spread, and all has been so a while."""
+def wait_still(node: Server, still_s: float = 3.0, timeout_s: float = 90,
+               count: int = NODES) -> None:
+    """Waits until every partition has a leader and no learner, the leaders are spread over the
+    nodes, and none has changed for `still_s`."""
     before, since, end = None, time.monotonic(), time.monotonic() + timeout_s
     while time.monotonic() < end:
         shards = ask(node, "SHARDS")
@@ -187,12 +193,12 @@ def wait_still(node, still_s=3.0, timeout_s=90, count=NODES):
 # ── etcd ──────────────────────────────────────────────────────────────────────────────────────────
 
 class Etcd(Process):
-    def is_up(self):
+    def is_up(self) -> bool:
         with urllib.request.urlopen(f"http://127.0.0.1:{self.port}/health", timeout=1) as answer:
-            return json.load(answer)["health"] == "true"
+            return bool(json.load(answer)["health"] == "true")
 
 
-def etcd_cluster(directory):
+def etcd_cluster(directory: str) -> list[Etcd]:
     ports = [(free_port(), free_port()) for _ in range(NODES)]
     members = ",".join(f"e{i}=http://127.0.0.1:{peer}" for i, (_, peer) in enumerate(ports))
     servers = [Etcd(f"e{i}", [
@@ -203,18 +209,20 @@ def etcd_cluster(directory):
         "--initial-advertise-peer-urls", f"http://127.0.0.1:{peer}",
         "--initial-cluster", members, "--initial-cluster-state", "new", "--log-level", "error",
     ], port, wait=False) for i, (port, peer) in enumerate(ports)]
-    for server in servers:   # each of them waits for the others
+    # A member is healthy only once the others run, so all are started before the first wait.
+    for server in servers:
         server.wait_up(time.monotonic())
     return servers
 
 
-def etcd_load(server, requests, measured):
-    """(puts a second, CPU microseconds of all three a put, share of its core the load used)."""
+def etcd_load(server: Etcd, requests: int, measured: list[Etcd]) -> tuple[float, float, float]:
+    """Runs one slice of puts.  Returns puts per second, the CPU microseconds of `measured` per put,
+    and the share of its core that the load generator used."""
     before = cpu_of(measured)
     program = os.path.join(os.path.dirname(os.path.abspath(__file__)), "etcd_put.py")
     out = subprocess.run(["taskset", "-c", LOAD_CORE, sys.executable, program, str(server.port),
                           str(requests), "--clients", str(CLIENTS), "--value-bytes",
                           str(VALUE_BYTES)], check=True, capture_output=True, text=True).stdout
     used = (cpu_of(measured) - before) * 1e6 / requests
-    said = json.loads(out.splitlines()[-1])
-    return said["puts"] / said["seconds"], used, said["cpu_s"] / said["seconds"]
+    report = json.loads(out.splitlines()[-1])
+    return report["puts"] / report["seconds"], used, report["cpu_s"] / report["seconds"]

@@ -10,6 +10,7 @@ and each with one request at a time and a short pause, half reads and half write
 what the nodes could do, so that the figure is about waiting and not about saturation.  There is
 nothing to compare with, so the column "other" has the figure before, or nothing.
 """
+import argparse
 import multiprocessing
 import os
 import random
@@ -20,20 +21,28 @@ import socket
 import statistics
 import sys
 import time
+from collections.abc import Callable
+from multiprocessing.connection import Connection
+from multiprocessing.synchronize import Event
 
 import cluster_bench
-from servers import (KEYS, LOAD_CORE, MINIDB, VALUE_BYTES, Server, encode, fill, free_port,
+from servers import (KEYS, LOAD_CORE, MINIDB, VALUE_BYTES, Server, Table, encode, fill, free_port,
                      progress)
 
 CONNECTIONS = 16
 PAUSE_S = 0.01
 BEFORE_S = 8.0
 REPLICAS, PARTITIONS = 3, 256
-OVER = 1.10           # balanced: nobody holds or leads more than that times the mean
+# A cluster is balanced when no node holds or leads more than this multiple of the mean.
+SKEW_MAX = 1.10
 KILLS = 5
 
+# A sample describes one request: when it ended, its latency in seconds, how it failed ("error",
+# "lost" or None), and the port that it went to.
+Sample = tuple[float, float, str | None, int]
 
-def bench_elastic(table, options, directory):
+
+def bench_elastic(table: Table, options: argparse.Namespace, directory: str) -> None:
     keys = 100_000 if options.quick else KEYS
     joins, ratios, before_ms, during_ms, failed, deads = [], [], [], [], [], []
     for number in range(1 if options.quick else 3):
@@ -62,8 +71,9 @@ def bench_elastic(table, options, directory):
               statistics.median(deads), 0.0, "s")
 
 
-def one_join_and_drain(nodes, path):
-    """(seconds until balanced, p99 before, p99 meanwhile, requests that failed during the drain)"""
+def one_join_and_drain(nodes: list[Server], path: str) -> tuple[float, float, float, int]:
+    """Adds a fourth node under load, and drains it.  Returns the seconds until the cluster was
+    balanced, the p99 before and during the join, and how many requests failed during the drain."""
     fourth_port = free_port()
     load = Steady([node.port for node in nodes])
     time.sleep(BEFORE_S)
@@ -84,7 +94,8 @@ def one_join_and_drain(nodes, path):
     return balanced - begun, before, during, load.failed(ended=fourth.port)
 
 
-def node_line(nodes, path, port):
+def node_line(nodes: list[Server], path: str, port: int) -> list[str]:
+    """Returns the command line of a node n4 that joins `nodes`."""
     seed_line = nodes[0].argv
     seed = seed_line[seed_line.index("--cluster-port") + 1]
     return [MINIDB, "--node-id", "n4", "--port", str(port), "--cluster-port", str(free_port()),
@@ -92,7 +103,7 @@ def node_line(nodes, path, port):
             f"127.0.0.1:{seed}"]
 
 
-def await_true(condition, what, timeout_s=180):
+def await_true(condition: Callable[[], object], what: str, timeout_s: float = 180) -> None:
     end = time.monotonic() + timeout_s
     while time.monotonic() < end:
         try:
@@ -104,30 +115,31 @@ def await_true(condition, what, timeout_s=180):
     sys.exit(f"not within {timeout_s} s: {what}")
 
 
-def is_balanced(nodes):
-    """As the newcomer and the first node see it."""
+def is_balanced(nodes: list[Server]) -> bool:
+    """Returns whether both the first and the newest node see the partitions evenly spread."""
     for asked in nodes[0], nodes[-1]:
         members = cluster_bench.ask(asked, "NODES")
         held = [one["partitions_held"] for one in members]
         led = [one["partitions_led"] for one in members]
         if (len(members) != len(nodes) or sum(held) != REPLICAS * PARTITIONS
-                or max(held) > OVER * REPLICAS * PARTITIONS / len(nodes)
-                or len(nodes) > REPLICAS and max(led) > OVER * PARTITIONS / len(nodes)):
+                or max(held) > SKEW_MAX * REPLICAS * PARTITIONS / len(nodes)
+                or len(nodes) > REPLICAS and max(led) > SKEW_MAX * PARTITIONS / len(nodes)):
             return False
     return True
 
 
-def drain(nodes, leaving):
-    def is_told():
+def drain(nodes: list[Server], leaving: Server) -> None:
+    def is_accepted() -> bool:
         return any(node.command("CLUSTER", "DRAIN", leaving.name) == b"+OK" for node in nodes)
-    await_true(is_told, "somebody takes the order to drain")
+    await_true(is_accepted, "somebody takes the order to drain")
     await_true(lambda: leaving.process.poll() is not None, "the drained node has left")
     if leaving.process.returncode != 0:
         sys.exit(f"the drained node ended with {leaving.process.returncode}")
 
 
-def seconds_until_dead(nodes):
-    """Of one of three, killed and started again."""
+def seconds_until_dead(nodes: list[Server]) -> float:
+    """Kills the last node, measures how long the others take to declare it dead, and restarts
+    it."""
     victim, others = nodes[-1], nodes[:-1]
     await_true(lambda: all(state_of(node, victim) == "ALIVE" for node in nodes), "all are alive")
     time.sleep(random.random())
@@ -141,16 +153,17 @@ def seconds_until_dead(nodes):
     return took
 
 
-def state_of(asked, node):
-    return {one["id"]: one["state"] for one in cluster_bench.ask(asked, "NODES")}[node.name]
+def state_of(asked: Server, node: Server) -> str:
+    states: dict[str, str] = {one["id"]: one["state"] for one in cluster_bench.ask(asked, "NODES")}
+    return states[node.name]
 
 
 # ── load ──────────────────────────────────────────────────────────────────────────────────────────
 
 class Steady:
-    """The load, in a process of its own.  What it saw: (end, seconds, whether it failed, port)."""
+    """A steady load, which runs in a process of its own."""
 
-    def __init__(self, ports):
+    def __init__(self, ports: list[int]) -> None:
         context = multiprocessing.get_context("fork")
         self.stopped = context.Event()
         self.pipe, there = context.Pipe(duplex=False)
@@ -158,29 +171,32 @@ class Steady:
                                        args=(ports, self.stopped, there))
         self.process.start()
         there.close()
-        self.seen = []
+        self.seen: list[Sample] = []
 
-    def stop(self):
+    def stop(self) -> None:
         self.stopped.set()
         self.seen = self.pipe.recv()
         self.process.join(30)
 
-    def p99(self, since, until):
+    def p99(self, since: float, until: float) -> float:
         times = sorted(took for end, took, bad, _ in self.seen if since <= end < until and not bad)
         return times[int(len(times) * 0.99)]
 
-    def failed(self, ended):
-        """Error replies, and connections lost at nodes that did not end."""
+    def failed(self, ended: int) -> int:
+        """Counts error replies, and lost connections except those to the port `ended`."""
         return sum(bad == "error" or (bad == "lost" and port != ended)
                    for _, _, bad, port in self.seen)
 
 
 class Client:
-    def __init__(self, ports, at, selector):
+    def __init__(self, ports: list[int], at: int, selector: selectors.BaseSelector) -> None:
         self.ports, self.at, self.selector = ports, at, selector
-        self.socket, self.begin, self.next_at, self.buffer = None, None, 0.0, b""
+        self.socket: socket.socket | None = None
+        # This is when the pending request was sent, or None without one.
+        self.begin: float | None = None
+        self.next_at, self.buffer = 0.0, b""
 
-    def send(self, rng, now):
+    def send(self, rng: random.Random, now: float) -> None:
         while self.socket is None:
             try:
                 self.socket = socket.create_connection(("127.0.0.1", self.port()), 5)
@@ -192,10 +208,11 @@ class Client:
         self.begin = now
         self.socket.sendall(encode(words))
 
-    def port(self):
+    def port(self) -> int:
         return self.ports[self.at % len(self.ports)]
 
-    def receive(self, seen):
+    def receive(self, seen: list[Sample]) -> None:
+        assert self.socket is not None and self.begin is not None
         try:
             data = self.socket.recv(4096)
         except OSError:
@@ -213,14 +230,15 @@ class Client:
             self.socket = None
         self.begin, self.next_at, self.buffer = None, now + PAUSE_S, b""
 
-    def is_whole(self):
+    def is_whole(self) -> bool:
         line, ends, rest = self.buffer.partition(b"\r\n")
         return bool(ends) and (line[:1] != b"$" or line == b"$-1" or len(rest) >= VALUE_BYTES + 2)
 
 
-def run_steady(ports, stopped, pipe):
+def run_steady(ports: list[int], stopped: Event, pipe: Connection) -> None:
     os.sched_setaffinity(0, {int(LOAD_CORE)})
-    selector, seen, rng = selectors.DefaultSelector(), [], random.Random(1)
+    selector, rng = selectors.DefaultSelector(), random.Random(1)
+    seen: list[Sample] = []
     clients = [Client(ports, at, selector) for at in range(CONNECTIONS)]
     while not stopped.is_set():
         now = time.monotonic()

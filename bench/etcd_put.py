@@ -22,43 +22,43 @@ END_STREAM, ACK, END_HEADERS = 1, 1, 4
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
 
-def frame(kind, flags, stream, body=b""):
+def frame(kind: int, flags: int, stream: int, body: bytes = b"") -> bytes:
     return struct.pack(">I", len(body))[1:] + struct.pack(">BBI", kind, flags, stream) + body
 
 
-def text(name, value):
-    """A header field that is not put into the other side's table."""
+def literal_header(name: bytes, value: bytes) -> bytes:
+    """Encodes a header field as an HPACK literal, which the peer does not add to its table."""
     return bytes([0, len(name)]) + name + bytes([len(value)]) + value
 
 
 # :method POST and :scheme http stand in HPACK's table, as do the names of :path and :authority.
 HEADER_BLOCK = (b"\x83\x86\x04" + bytes([len("/etcdserverpb.KV/Put")]) + b"/etcdserverpb.KV/Put" +
-                b"\x01\x09127.0.0.1" + text(b"content-type", b"application/grpc") +
-                text(b"te", b"trailers"))
+                b"\x01\x09127.0.0.1" + literal_header(b"content-type", b"application/grpc") +
+                literal_header(b"te", b"trailers"))
 
 
-def put(stream, key, value):
-    """PutRequest { key = 1, value = 2 }."""
+def put(stream: int, key: bytes, value: bytes) -> bytes:
+    """Encodes the frames of one call with the message PutRequest { key = 1, value = 2 }."""
     message = b"\x0a" + bytes([len(key)]) + key + b"\x12" + bytes([len(value)]) + value
     return (frame(HEADERS, END_HEADERS, stream, HEADER_BLOCK) +
             frame(DATA, END_STREAM, stream, b"\0" + struct.pack(">I", len(message)) + message))
 
 
 class Client:
-    def __init__(self, port):
+    def __init__(self, port: int) -> None:
         self.socket = socket.create_connection(("127.0.0.1", port), 30)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.socket.sendall(PREFACE + frame(SETTINGS, 0, 0) + frame(
             WINDOW_UPDATE, 0, 0, struct.pack(">I", 2**31 - 1 - 65535)))
         self.buffer, self.stream, self.has_answer = b"", -1, False
 
-    def send(self, key, value):
+    def send(self, key: bytes, value: bytes) -> None:
         self.stream += 2
         self.has_answer = False
         self.socket.sendall(put(self.stream, key, value))
 
-    def on_readable(self):
-        """True when the put under way is done."""
+    def on_readable(self) -> bool:
+        """Reads what has arrived, and returns whether the pending put has finished."""
         data = self.socket.recv(65536)
         if not data:
             raise EOFError("etcd closed a connection")
@@ -74,7 +74,7 @@ class Client:
         self.buffer = self.buffer[at:]
         return is_done
 
-    def on_frame(self, kind, flags, stream, body):
+    def on_frame(self, kind: int, flags: int, stream: int, body: bytes) -> bool:
         if kind == SETTINGS and not flags & ACK:
             self.socket.sendall(frame(SETTINGS, ACK, 0))
         elif kind == PING and not flags & ACK:
@@ -82,7 +82,8 @@ class Client:
         elif kind in (RST_STREAM, GOAWAY):
             raise EOFError(f"etcd gave up a call: {body!r}")
         elif kind == DATA and stream == self.stream:
-            self.has_answer |= len(body) > 5   # a PutResponse; failures have only trailers
+            # Only a successful call has a PutResponse.  A failure has nothing but trailers.
+            self.has_answer |= len(body) > 5
         elif kind == HEADERS and stream == self.stream and flags & END_STREAM:
             if not self.has_answer:
                 raise EOFError("etcd refused a put")
@@ -90,7 +91,7 @@ class Client:
         return False
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("port", type=int)
     parser.add_argument("requests", type=int)

@@ -24,7 +24,7 @@ import random
 import socket
 import tempfile
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from multiprocessing.synchronize import Event
 
 import cluster_bench
@@ -33,9 +33,10 @@ import servers
 from servers import Server, encode
 
 BATCH = 1000
-WORDS = {"RPUSH": lambda n: b"$16\r\nm%015d\r\n" % n, "SADD": lambda n: b"$16\r\nm%015d\r\n" % n,
-         "HSET": lambda n: b"$16\r\nm%015d\r\n" % n * 2,
-         "ZADD": lambda n: b"$8\r\n%08d\r\n$16\r\nm%015d\r\n" % (n * 7919 % 99999989, n)}
+WORDS: dict[str, Callable[[int], bytes]] = {
+    "RPUSH": lambda n: b"$16\r\nm%015d\r\n" % n, "SADD": lambda n: b"$16\r\nm%015d\r\n" % n,
+    "HSET": lambda n: b"$16\r\nm%015d\r\n" % n * 2,
+    "ZADD": lambda n: b"$8\r\n%08d\r\n$16\r\nm%015d\r\n" % (n * 7919 % 99999989, n)}
 
 
 def probe(nodes: Sequence[Server], line: bytes, stop: Event, longest: ctypes.c_double) -> None:

@@ -59,7 +59,7 @@ def run_all(node: Server, commands: Sequence[Sequence[str | bytes]]) -> None:
 
 def forget_log(nodes: list[Server]) -> None:
     for node in nodes:
-        await_true(lambda n=node: n.command("SAVE") == b"+OK", "snapshots are taken")
+        await_true(lambda: node.command("SAVE") == b"+OK", "snapshots are taken")
     for node in nodes:
         node.stop()
     for node in nodes:

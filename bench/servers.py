@@ -4,6 +4,7 @@ from /proc, and the table of results.
 The server under load has core 0 (all processes of a cluster share it), the load has core 1, so that
 they do not take time from each other; what is compared is what the servers used.
 """
+import abc
 import atexit
 import binascii
 import functools
@@ -16,53 +17,63 @@ import statistics
 import subprocess
 import sys
 import time
+from collections.abc import Iterable, Sequence
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 CLUSTER_LOAD = os.path.join(ROOT, "build/release/bench/cluster_load")
-REDIS = os.environ.get("REDIS_SERVER", "redis-server")      # or a valkey-server
+# REDIS_SERVER may also name a valkey-server.
+REDIS = os.environ.get("REDIS_SERVER", "redis-server")
 MINIDB = os.path.join(ROOT, os.environ.get("MINIDB", "build/minidb"))
 KEYS = 1_000_000
 VALUE_BYTES = 64
 KEY_BYTES = 16
 SERVER_CORE, LOAD_CORE = "0", "1"
-GIVEN = set()       # ports
+# These are the ports that free_port has returned.
+GIVEN_PORTS: set[int] = set()
 
 
-def free_port():
-    """Below those that outgoing connections get, which could take it before its server starts.
-    The thousand above it is left to the default cluster ports."""
+def free_port() -> int:
+    """Returns an unused port below the ephemeral range, where no outgoing connection can take it
+    before its server starts.  The thousand ports above it are left to the default cluster ports."""
     while True:
         port = random.choice((6000, 8000, 10000)) + random.randrange(1000)
         with socket.socket() as s:
             try:
                 s.bind(("127.0.0.1", port))
-                if port not in GIVEN:
-                    GIVEN.add(port)
+                if port not in GIVEN_PORTS:
+                    GIVEN_PORTS.add(port)
                     return port
             except OSError:
                 pass
 
 
-class Process:
-    """Any server that is_up says is up."""
+class Process(abc.ABC):
+    """A server process that is pinned to SERVER_CORE.  A subclass says when it is ready."""
 
-    start_s: float      # from its start until it was up
+    # This is the time from its last start until it was ready.
+    start_s: float
 
-    def __init__(self, name, argv, port, wait=True):
+    def __init__(self, name: str, argv: Sequence[str], port: int, wait: bool = True) -> None:
         self.name, self.port = name, port
-        self.slot_port = port    # which cluster-aware clients know
-        self.argv = ["taskset", "-c", SERVER_CORE] + argv
+        # Cluster-aware clients connect to this port.
+        self.slot_port = port
+        self.argv = ["taskset", "-c", SERVER_CORE, *argv]
         self.start(wait)
 
-    def start(self, wait=True):
+    @abc.abstractmethod
+    def is_up(self) -> bool:
+        """Returns whether the server answers requests.  Raising OSError also means no."""
+
+    def start(self, wait: bool = True) -> None:
         begun = time.monotonic()
         self.process = subprocess.Popen(self.argv, stdout=subprocess.DEVNULL,
                                         stderr=subprocess.DEVNULL)
-        atexit.register(self.process.kill)    # whatever goes wrong
+        # The server must not outlive a benchmark that fails.
+        atexit.register(self.process.kill)
         if wait:
             self.wait_up(begun)
 
-    def wait_up(self, begun):
+    def wait_up(self, begun: float) -> None:
         for _ in range(6000):
             try:
                 if self.is_up():
@@ -75,7 +86,8 @@ class Process:
             time.sleep(0.005)
         sys.exit(f"{self.name} did not answer within 30 s")
 
-    def cpu_s(self):
+    def cpu_s(self) -> float:
+        """Returns the CPU time that all its threads have used."""
         total = 0
         for task in os.listdir(f"/proc/{self.process.pid}/task"):
             with open(f"/proc/{self.process.pid}/task/{task}/schedstat") as f:
@@ -83,15 +95,15 @@ class Process:
         return total / 1e9
 
     def loop_cpu_s(self) -> float:
-        """Of its first thread."""
+        """Returns the CPU time of its first thread, which runs the event loop."""
         with open(f"/proc/{self.process.pid}/task/{self.process.pid}/schedstat") as f:
             return int(f.read().split()[0]) / 1e9
 
     def rss(self) -> int:
         with open(f"/proc/{self.process.pid}/status") as f:
-            return int(re.search(r"VmRSS:\s+(\d+) kB", f.read()).group(1)) * 1024
+            return int(re.findall(r"VmRSS:\s+(\d+) kB", f.read())[0]) * 1024
 
-    def stop(self):
+    def stop(self) -> None:
         self.process.send_signal(signal.SIGTERM)
         try:
             self.process.wait(timeout=60)
@@ -101,12 +113,12 @@ class Process:
 
 
 class Server(Process):
-    """Speaks RESP."""
+    """A server that speaks RESP."""
 
-    def is_up(self):
+    def is_up(self) -> bool:
         return self.command("PING") == b"+PONG"
 
-    def connect(self, timeout=120):
+    def connect(self, timeout: float = 120) -> socket.socket:
         return socket.create_connection(("127.0.0.1", self.port), timeout=timeout)
 
     def command(self, *args: object) -> bytes:
@@ -121,7 +133,7 @@ class Server(Process):
             return line
 
 
-def encode(args):
+def encode(args: Sequence[object]) -> bytes:
     out = b"*%d\r\n" % len(args)
     for a in args:
         a = a if isinstance(a, bytes) else str(a).encode()
@@ -141,12 +153,15 @@ def redis(*extra: str, directory: str = "/tmp", program: str = REDIS) -> Server:
                             directory, *(extra or ("--save", "", "--appendonly", "no"))], port)
 
 
-def load(server, test, requests, pipeline, keys=KEYS, clients=50, measured=None,
-         aware_of=None) -> tuple[float, float]:
-    """One slice of load; returns (operations per second, CPU microseconds per operation of all
-    servers in `measured`, else of this one).  test: a name that redis-benchmark knows, or a command
-    as a list of words.  aware_of: "set" and "get" from clients that know who leads what and ask for
-    that (cluster_load.c), of "all" nodes or this "one"."""
+def load(server: Server, test: str | Sequence[str], requests: int, pipeline: int, keys: int = KEYS,
+         clients: int = 50, measured: Sequence[Process] | None = None,
+         aware_of: str | None = None) -> tuple[float, float]:
+    """Runs one slice of load, and returns operations per second and CPU microseconds per operation.
+    The CPU time is that of the servers in `measured`, or else that of `server`.
+
+    `test` is the name of a test of redis-benchmark, or the words of a command.  With `aware_of`,
+    cluster-aware clients (cluster_load.c) send "set" or "get" straight to the keys' leaders: to
+    "all" nodes, or only to this "one"."""
     measured = measured or [server]
     argv = load_command(server, test, requests, pipeline, keys, clients, aware_of)
     before, begun = cpu_of(measured), time.monotonic()
@@ -156,20 +171,21 @@ def load(server, test, requests, pipeline, keys=KEYS, clients=50, measured=None,
     return requests / wall, (cpu_of(measured) - before) * 1e6 / requests
 
 
-def load_command(server, test, requests, pipeline, keys, clients, aware_of,
-                 value_bytes=VALUE_BYTES) -> list[str]:
+def load_command(server: Server, test: str | Sequence[str], requests: int, pipeline: int, keys: int,
+                 clients: int, aware_of: str | None, value_bytes: int = VALUE_BYTES) -> list[str]:
     what = ["-t", test] if isinstance(test, str) else []
     command = [] if isinstance(test, str) else test
     argv = ["redis-benchmark", "-p", str(server.port), *what, "-n", str(requests), "-P",
             str(pipeline), "-c", str(clients), "-r", str(keys), "-d", str(value_bytes), "-q",
             *command]
     if aware_of:
+        assert isinstance(test, str), "cluster_load knows only the tests set and get"
         argv = [CLUSTER_LOAD, str(server.slot_port), test, aware_of, str(requests), str(pipeline),
                 str(clients), str(keys), str(value_bytes)]
     return ["taskset", "-c", LOAD_CORE, *argv]
 
 
-def cpu_of(servers) -> float:
+def cpu_of(servers: Iterable[Process]) -> float:
     return sum(server.cpu_s() for server in servers)
 
 
@@ -180,8 +196,8 @@ def sets(first: int, end: int, ttl: bool) -> bytes:
     return b"".join(one % (i, i) for i in range(first, end))
 
 
-def fill(server, keys, ttl=False, batch=2000) -> None:
-    """Exactly `keys` keys of 16 bytes with 64-byte values."""
+def fill(server: Server, keys: int, ttl: bool = False, batch: int = 2000) -> None:
+    """Stores exactly `keys` keys of 16 bytes, with values of 64 bytes."""
     with server.connect() as s:
         f = s.makefile("rb")
         for first in range(0, keys, batch):
@@ -206,7 +222,8 @@ def msets_by_slot(keys: int) -> list[bytes]:
 
 
 def fill_by_slot(server: Server, keys: int, batch: int = 64) -> None:
-    """The keys of `fill`, and quicker with several groups: few pipelines span two."""
+    """Stores the same keys as `fill`, with one MSET for each slot.  That is quicker in a cluster of
+    several groups, because few pipelines span two of them."""
     msets = msets_by_slot(keys)
     with server.connect() as s:
         f = s.makefile("rb")
@@ -216,17 +233,18 @@ def fill_by_slot(server: Server, keys: int, batch: int = 64) -> None:
             assert got == {b"+OK\r\n"}, got
 
 
-def progress(text):
+def progress(text: str) -> None:
     if sys.stderr.isatty():
         sys.stderr.write(f"\r\033[K{text}")
         sys.stderr.flush()
 
 
 class Table:
-    def __init__(self):
-        self.rows = []
+    def __init__(self) -> None:
+        self.rows: list[tuple[str, ...]] = []
 
-    def add(self, figure, must, aim, ratios, ours, theirs, unit):
+    def add(self, figure: str, must: str, aim: str, ratios: Iterable[float], ours: float,
+            theirs: float, unit: str) -> None:
         ratios = sorted(ratios)
         self.rows.append((figure, f"{ratios[0]:.2f}", f"{statistics.median(ratios):.2f}",
                           f"{ratios[-1]:.2f}", must, aim, f"{ours:.2f}", f"{theirs:.2f}", unit))
@@ -236,6 +254,6 @@ class Table:
     HEAD = ("figure", "min", "median", "max", "must", "aim", "minidb", "other", "unit")
     WIDTH = (50, 6, 6, 6, 5, 5, 10, 10, 12)
 
-    def print_row(self, row):
+    def print_row(self, row: Sequence[str]) -> None:
         print("  ".join(c.ljust(w) if i in (0, 8) else c.rjust(w)
                         for i, (c, w) in enumerate(zip(row, self.WIDTH))), flush=True)

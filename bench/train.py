@@ -12,6 +12,7 @@ import selectors
 import sys
 import tempfile
 import time
+from collections.abc import Callable, Sequence
 
 import cluster_bench
 import servers
@@ -22,30 +23,31 @@ ROUND_S = 1.5
 VALUE = b"v" * servers.VALUE_BYTES
 
 
-def key():
+def key() -> bytes:
     return b"key:%012d" % random.randrange(KEYS)
 
 
-# What clients say: (a request, how many of a hundred).
-MIXED = (
+# A mix lists functions that make a request, each with its share in percent.
+Mix = Sequence[tuple[Callable[[], Sequence[str | bytes]], int]]
+MIXED: Mix = (
     (lambda: ("SET", key(), VALUE), 40), (lambda: ("GET", key()), 35),
     (lambda: ("SET", key(), VALUE, "EX", "2"), 5), (lambda: ("INCR", b"n" + key()), 5),
     (lambda: ("DEL", key()), 4), (lambda: ("EXISTS", key()), 3), (lambda: ("TTL", key()), 2),
     (lambda: ("APPEND", b"a" + key(), "x"), 2), (lambda: ("EXPIRE", key(), "5"), 2),
     (lambda: ("SETNX", key(), VALUE), 2),
 )
-SETS = ((lambda: ("SET", key(), VALUE), 100),)
-GETS = ((lambda: ("GET", key()), 100),)
+SETS: Mix = ((lambda: ("SET", key(), VALUE), 100),)
+GETS: Mix = ((lambda: ("GET", key()), 100),)
 
 
-def requests(kinds, count):
+def requests(kinds: Mix, count: int) -> bytes:
     makers = random.choices([make for make, _ in kinds], [share for _, share in kinds], k=count)
     return b"".join(servers.encode(make()) for make in makers)
 
 
-def replies_in(data):
-    """Whole replies at the start of `data`: (how many, bytes they take).  No request here is
-    answered by an array."""
+def replies_in(data: bytes) -> tuple[int, int]:
+    """Returns the number of complete replies at the start of `data`, and their size in bytes.  It
+    does not parse arrays, because no request here is answered by one."""
     count = at = 0
     while True:
         end = data.find(b"\r\n", at)
@@ -60,17 +62,17 @@ def replies_in(data):
 
 
 class Client:
-    def __init__(self, server, batches):
+    def __init__(self, server: servers.Server, batches: list[bytes]) -> None:
         self.socket = server.connect()
         self.batches = batches
         self.waiting, self.data = 0, b""
 
-    def send(self, pipeline):
+    def send(self, pipeline: int) -> None:
         self.socket.sendall(random.choice(self.batches))
         self.waiting = pipeline
 
-    def receive(self):
-        """Is the whole pipeline answered?"""
+    def receive(self) -> bool:
+        """Reads what has arrived, and returns whether the whole pipeline has been answered."""
         more = self.socket.recv(65536)
         if not more:
             sys.exit("train.py: the server closed a connection")
@@ -80,8 +82,8 @@ class Client:
         return self.waiting == 0
 
 
-def drive(nodes, kinds, pipeline):
-    """CLIENTS connections, spread over the nodes, for ROUND_S."""
+def drive(nodes: list[servers.Server], kinds: Mix, pipeline: int) -> None:
+    """Sends requests for ROUND_S, over CLIENTS connections that are spread over the nodes."""
     batches = [requests(kinds, pipeline) for _ in range(20_000 // pipeline)]
     clients = [Client(nodes[i % len(nodes)], batches) for i in range(CLIENTS)]
     with selectors.DefaultSelector() as selector:
@@ -97,7 +99,7 @@ def drive(nodes, kinds, pipeline):
         client.socket.close()
 
 
-def train(nodes):
+def train(nodes: list[servers.Server]) -> None:
     servers.fill(nodes[0], KEYS)
     for kinds in (SETS, GETS, MIXED):
         for pipeline in (1, 16):
@@ -110,7 +112,7 @@ def train(nodes):
             lines.readline()
 
 
-def main():
+def main() -> None:
     with tempfile.TemporaryDirectory(prefix="minidb-train-") as directory:
         for sync in ("always", "everysec"):
             print(f"training: three nodes, appendfsync {sync}", flush=True)

@@ -18,7 +18,8 @@ def wait_us(client: "redis.Redis[bytes]", who: str, limit: int, per_ms: int) -> 
     per_us = per_ms * 1000
     while True:
         (seconds, micros), (due, version) = (
-            client.pipeline(transaction=False)
+            # The stubs of redis-py give execute_command no types.
+            client.pipeline(transaction=False)  # type: ignore[no-untyped-call]
             .execute_command("TIME")
             .execute_command("GETV", f"limit:{who}")
             .execute())

@@ -24,13 +24,13 @@ LINE_COLUMNS_MAX = 100
 FUNCTION_LINES_MAX = 70
 FILE_LINES_MAX = 1000
 
-# function name -> why it may be longer
+# These functions may exceed FUNCTION_LINES_MAX, each for the reason given.
 LONG_FUNCTIONS = {
-    "acknowledged_means_durable": "one story, told from start to end",
+    "acknowledged_means_durable": "one scenario, whose steps depend on each other",
     "request_table": "a table of requests and what they parse to",
 }
 
-# end of a file's name -> why it may have longer lines
+# Files whose paths end like these may exceed LINE_COLUMNS_MAX, each for the reason given.
 LONG_LINES = {
     "commands.def": "a table: one row a command",
     "figures.def": "a table: one row a figure",
@@ -40,8 +40,9 @@ LONG_LINES = {
 # The simulated machine keeps the product's rules: a seed has to decide all that it does.
 STRICT = ("src/", "tests/machine/")
 
-# pattern, folders it is looked for in, files that may use it, what to use instead
-BANNED = [
+# Each row has a pattern, the folders in which it is banned, the files that may use it all the same,
+# and what to use instead.
+BANNED: list[tuple[str, tuple[str, ...], set[str], str]] = [
     (r"\b(malloc|calloc|realloc|strdup|strndup|asprintf|posix_memalign|aligned_alloc)\s*\(",
      STRICT, {"src/base/mem.c"}, "mem_alloc and friends (base/mem.h)"),
     # text.c lays out numbers of known size; io_usage.c reads two numbers that the kernel wrote.
@@ -56,7 +57,8 @@ BANNED = [
     (r"\bconsensus [!=]= NULL", STRICT, set(), "its replicas: a lone node has them, too"),
 ]
 
-# The seam between a lone node and a member (ARCHITECTURE.md): file -> how often it asks.
+# Only these files may test whether the node is a lone node or a member, and each exactly as often
+# as stated.  ARCHITECTURE.md calls this the seam.
 SEAM = {
     "src/partition/shard_propose.c": 3,
     "src/partition/shard_apply.c": 1,
@@ -86,21 +88,21 @@ KNOW_TYPES = {
 
 
 class Tidy:
-    def __init__(self):
+    def __init__(self) -> None:
         self.problems = 0
 
-    def report(self, path, line, text):
+    def report(self, path: str, line: int, text: str) -> None:
         print(f"{path}:{line}: {text}")
         self.problems += 1
 
 
-def repository_files():
+def repository_files() -> list[str]:
     output = subprocess.run(["git", "ls-files", "--cached", "--others", "--exclude-standard"],
                             cwd=ROOT, capture_output=True, text=True, check=True).stdout
     return [path for path in output.splitlines() if os.path.isfile(os.path.join(ROOT, path))]
 
 
-def read(path):
+def read(path: str) -> str:
     with open(os.path.join(ROOT, path), encoding="utf-8") as file:
         return file.read()
 
@@ -108,9 +110,9 @@ def read(path):
 TYPES = re.findall(r"^TYPE\((\w+)", read("src/storage/types.def"), flags=re.M)
 
 
-def without_comments(text):
-    """The same lines with comments and strings blanked."""
-    def blank(match):
+def without_comments(text: str) -> str:
+    """Returns the text with comments and the contents of strings replaced by spaces."""
+    def blank(match: re.Match[str]) -> str:
         piece = match.group(0)
         if piece.startswith("/"):
             return re.sub(r"[^\n]", " ", piece)
@@ -119,7 +121,7 @@ def without_comments(text):
     return re.sub(pattern, blank, text, flags=re.S)
 
 
-def check_lines(tidy, path, text):
+def check_lines(tidy: Tidy, path: str, text: str) -> None:
     for number, line in enumerate(text.split("\n"), 1):
         if len(line) > LINE_COLUMNS_MAX and not path.endswith(tuple(LONG_LINES)):
             tidy.report(path, number, f"{len(line)} columns, at most {LINE_COLUMNS_MAX}")
@@ -129,13 +131,14 @@ def check_lines(tidy, path, text):
             tidy.report(path, number, "spaces at the end of the line")
 
 
-def counted_lines(text, lines):
-    """For each line, whether it counts towards a length.  A limit must not squeeze comments."""
+def counted_lines(text: str, lines: list[str]) -> list[bool]:
+    """Returns for each line whether it counts towards a length.  Lines with only a comment do not,
+    so that a limit is no reason to shorten comments."""
     return [bool(code.strip()) or not line.strip() for line, code in zip(text.split("\n"), lines)]
 
 
-def check_functions(tidy, path, lines, counted):
-    """A function begins with a brace in column 0 and ends with one."""
+def check_functions(tidy: Tidy, path: str, lines: list[str], counted: list[bool]) -> None:
+    """Reports functions that are too long.  A function begins and ends with a brace in column 0."""
     start = None
     for number, line in enumerate(lines, 1):
         if line == "{":
@@ -148,17 +151,17 @@ def check_functions(tidy, path, lines, counted):
             start = None
 
 
-def function_name(lines, brace):
+def function_name(lines: list[str], brace: int) -> str:
     head = " ".join(line for line in lines[max(0, brace - 6):brace - 1]
                     if not line.startswith("#"))
     test = re.search(r"TEST\((\w+)\)$", head.strip())
     if test:
         return test.group(1)
-    names = re.findall(r"(\w+)\s*\(", head.split(";")[-1].split("}")[-1])
+    names: list[str] = re.findall(r"(\w+)\s*\(", head.split(";")[-1].split("}")[-1])
     return names[0] if names else "?"
 
 
-def check_banned(tidy, path, lines):
+def check_banned(tidy: Tidy, path: str, lines: list[str]) -> None:
     for pattern, folders, allowed, instead in BANNED:
         if not path.startswith(folders) or path in allowed:
             continue
@@ -168,7 +171,7 @@ def check_banned(tidy, path, lines):
                 tidy.report(path, number, f"{match.group(0).strip()}: use {instead}")
 
 
-def check_types(tidy, path, lines):
+def check_types(tidy: Tidy, path: str, lines: list[str]) -> None:
     if not path.startswith("src/") or path.startswith(tuple(KNOW_TYPES)):
         return
     for number, line in enumerate(lines, 1):
@@ -178,21 +181,21 @@ def check_types(tidy, path, lines):
                 tidy.report(path, number, f"KV_{name}: use value_ops or type_ops")
 
 
-# What a signal handler can reach has nowhere else to be.
+# These variables are static because a signal handler, which gets no context, has to reach them.
 MUTABLE_STATICS = {"src/node/main.c": {"stop_signals", "stop_signal", "wants_files_reopened",
                                        "signal_io", "signal_log", "signal_node"},
                    "src/io/linux/io_crash.c": {"crash"}}
 STATIC = re.compile(r"^static (?!const\b|inline\b)[\w\s\*]*?\b(\w+)(\[[^\]]*\])*\s*(=|;)")
 
 
-def check_statics(tidy, path, lines):
+def check_statics(tidy: Tidy, path: str, lines: list[str]) -> None:
     for number, line in enumerate(lines, 1):
         match = STATIC.match(line)
         if match and "const " not in line and match.group(1) not in MUTABLE_STATICS.get(path, ()):
             tidy.report(path, number, "a mutable static: state hangs off a struct")
 
 
-def check_seam(tidy, path, lines):
+def check_seam(tidy: Tidy, path: str, lines: list[str]) -> None:
     asked = sum(len(ASKS_ALONE.findall(line)) for line in lines)
     allowed = SEAM.get(path, 0)
     if asked > allowed:
@@ -202,7 +205,7 @@ def check_seam(tidy, path, lines):
         tidy.report(path, 1, f"asks only {asked} times whether the node is alone: lower SEAM")
 
 
-def check_c(tidy, path):
+def check_c(tidy: Tidy, path: str) -> None:
     text = read(path)
     check_lines(tidy, path, text)
     if not text.startswith("/*\n * "):
@@ -219,13 +222,13 @@ def check_c(tidy, path):
         check_seam(tidy, path, lines)
 
 
-def places(path):
-    """What a link can point to in a document: its headings, as GitHub names them."""
+def anchors(path: str) -> set[str]:
+    """Returns the anchors of a document's headings, as GitHub names them."""
     headings = re.findall(r"^#+ (.*)$", read(path), re.M)
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
-def check_links(tidy, path):
+def check_links(tidy: Tidy, path: str) -> None:
     in_code = False
     for number, line in enumerate(read(path).split("\n"), 1):
         in_code ^= line.startswith("```")
@@ -237,22 +240,22 @@ def check_links(tidy, path):
                                      if name else os.path.join(ROOT, path))
             if not os.path.exists(where):
                 tidy.report(path, number, f"link to {name}, which does not exist")
-            elif place and where.endswith(".md") and place not in places(where):
+            elif place and where.endswith(".md") and place not in anchors(where):
                 tidy.report(path, number, f"link to #{place}, which {name or path} does not have")
 
 
-def check_named_pages(tidy, path):
+def check_named_pages(tidy: Tidy, path: str) -> None:
     with open(os.path.join(ROOT, path), encoding="utf-8", errors="replace") as file:
         lines = file.readlines()
     for number, line in enumerate(lines, 1):
         for name, place in re.findall(r"\b(docs/[\w/-]+\.md)(?:#([\w-]+))?", line):
             if not os.path.exists(os.path.join(ROOT, name)):
                 tidy.report(path, number, f"names {name}, which does not exist")
-            elif place and place not in places(name):
+            elif place and place not in anchors(name):
                 tidy.report(path, number, f"names #{place}, which {name} does not have")
 
 
-def check_prose(tidy, path):
+def check_prose(tidy: Tidy, path: str) -> None:
     lines = [(is_prose, line) for is_prose, block in wrap.blocks(read(path)) for line in block]
     for number, (is_prose, line) in enumerate(lines, 1):
         if is_prose and len(line) > wrap.COLUMNS_MAX:
@@ -260,7 +263,7 @@ def check_prose(tidy, path):
                         f"run tools/wrap.py {path}")
 
 
-def main():
+def main() -> int:
     tidy = Tidy()
     files = repository_files()
     for path in files:
