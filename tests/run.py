@@ -30,7 +30,8 @@ import summary                                                     # noqa: E402
 
 
 def stages_named(tiers, words):
-    """Those whose name contains one of the words."""
+    """Returns the stages of each tier whose name contains one of the words, or all without
+    words."""
     there = list(dict.fromkeys(stage.name for tier in tiers for stage in tier))
     for word in words:
         if not any(word in name for name in there):
@@ -61,7 +62,7 @@ def tests_named(tier, words):
 
 
 def chosen(what, words, names):
-    """The tiers to be run, without empty stages."""
+    """Returns the tiers to run, without their empty stages."""
     if names:
         is_sanitized = any("san" in word for word in words)
         each = tests_named(plan.EACH_GCOV if what == "coverage"
@@ -73,7 +74,8 @@ def chosen(what, words, names):
 
 
 def run(programs, tiers, results):
-    """programs: the stage that comes before all others, or None."""
+    """Runs the tiers, and returns their totals.  `programs` is the stage that has to pass before
+    all others, or None."""
     start = time.monotonic()
     threading.Thread(target=report.show_progress, args=(start,), daemon=True).start()
     runner = stages.Runner(results)
@@ -130,7 +132,8 @@ def main():
                         help="only these, or those in these folders, of whichever tier")
     asked = parser.parse_args()
     os.chdir(plan.ROOT)
-    os.environ.setdefault("ASAN_OPTIONS", "handle_sigill=1")    # the stack of UBSan's traps
+    # This makes ASan print the stack of UBSan's traps.
+    os.environ.setdefault("ASAN_OPTIONS", "handle_sigill=1")
     logs = "build/coverage/log" if asked.what == "coverage" else "build/log"
     results = record.Record(plan.ROOT / logs)
     passed, failed, skipped = (sum_up(results) if asked.what == "total"

@@ -7,7 +7,7 @@
 # Ctrl-C stops all nodes cleanly.  A node that ends by itself (kill it, to see what happens) is not
 # started again: the line that says so shows how.
 set -uo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/.." || exit
 
 count=${1:-3}
 shift || true
@@ -31,7 +31,8 @@ stopping=0
 
 say() { printf '%(%H:%M:%S)T  %s\n' -1 "$*"; }
 
-start_line() { # of node $1, as one would type it
+# Prints the command line that starts node number $1.
+start_line() {
     local seed=""
     [ "$1" -gt 1 ] && seed=" --seed 127.0.0.1:8001"
     echo "build/minidb --node-id node$1 --port $((7000 + $1)) --cluster-port $((8000 + $1))" \
@@ -44,7 +45,7 @@ start_nodes() {
     mkdir -p data
     for ((i = 1; i <= count; i++)); do
         : >>"data/node$i.log"
-        # shellcheck disable=SC2046  # split into words on purpose
+        # shellcheck disable=SC2046  # The command line has to be split into words.
         $(start_line "$i") "${options[@]}" 2>&3 &
         pids+=("$!")
         names[$!]=$i
@@ -52,7 +53,7 @@ start_nodes() {
     done
 }
 
-# The others ask it to join: a moment's patience saves them a second of it.
+# Waits until the first node is ready.  A node that asks it too early retries only after a second.
 wait_for_first() {
     local tries
     for ((tries = 0; tries < 40; tries++)); do
@@ -61,6 +62,7 @@ wait_for_first() {
     done
 }
 
+# shellcheck disable=SC2317  # A trap calls it.
 stop_nodes() {
     stopping=1
     echo
@@ -68,16 +70,18 @@ stop_nodes() {
     kill -TERM "${pids[@]}" 2>/dev/null
 }
 
-# ── what is worth seeing ────────────────────────────────────────────────────────────────────
+# ── events from the logs ────────────────────────────────────────────────────────────────────
 
-field() { # of the line in $line: field name -> $value
+# Sets $value to the field named $1 of the log line in $line.
+field() {
     value=""
     if [[ $line =~ [[:space:]]$1=\"([^\"]*)\" || $line =~ [[:space:]]$1=([^[:space:]]*) ]]; then
         value=${BASH_REMATCH[1]}
     fi
 }
 
-show_event() { # of node $1, its log's line in $line
+# Reports the log line in $line, which node $1 wrote, if its event matters to the user.
+show_event() {
     field event
     local event=$value
     case $event in
@@ -87,7 +91,7 @@ show_event() { # of node $1, its log's line in $line
     cluster_begun) say "$1 begins a cluster" ;;
     leading)      field partitions; leads[$1]=$value ;;
     groups_changed) field groups; say "$1 has the partitions in groups: $value" ;;
-    one_group) # every node logs it
+    one_group) # Every node logs this event, and it is shown once.
         [ -n "${has_explained:-}" ] && return
         has_explained=1
         field reason; say "the cluster stays one group, and its spare nodes hold nothing: $value"
@@ -111,7 +115,8 @@ show_event() { # of node $1, its log's line in $line
     esac
 }
 
-# Leadership of hundreds of partitions moves bit by bit: shown when it rests.
+# Prints how many partitions each node leads.  Leadership moves in many small steps, so show_logs
+# calls this only when the logs have been quiet for a second.
 show_leading() {
     local node
     for node in "${!leads[@]}"; do
@@ -138,13 +143,15 @@ show_logs() {
     done
 }
 
-# ── all of it ────────────────────────────────────────────────────────────────────────────────────
+# ── main ─────────────────────────────────────────────────────────────────────────────────────────
 
 for ((i = 1; i <= count; i++)); do
     rm -f "data/node$i.log"
 done
-exec 3>&2 2>/dev/null # nodes complain to the terminal; what the shell says of jobs is not needed
-set -m # every node in a process group of its own: Ctrl-C reaches this script alone
+# The nodes' errors reach the terminal through descriptor 3.  The shell's job messages are dropped.
+exec 3>&2 2>/dev/null
+# Each node gets a process group of its own, so that Ctrl-C reaches only this script.
+set -m
 trap stop_nodes INT TERM
 start_nodes
 show_logs < <(sleep 0.1; exec tail -n +1 -F data/node*.log --pid=$$ 2>/dev/null) &
@@ -167,6 +174,6 @@ while [ "${#names[@]}" -gt 0 ]; do
         fi
     fi
 done
-sleep 0.3 # the last lines
+sleep 0.3 # The viewer needs a moment to show the last lines.
 kill -- "-$viewer" 2>/dev/null
 exit $((stopping == 1 ? 0 : 1))

@@ -31,19 +31,20 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import elastic  # noqa: E402  pylint: disable=wrong-import-position
 from scenario import Scenario, Trouble  # noqa: E402  pylint: disable=wrong-import-position
 
-DOWN_S = 2.0          # a killed node stays away so long
+# A killed node is restarted after this time.
+DOWN_S = 2.0
 MUST_S, AIM_S = (0.6, 1.2, 2.0), (0.4, 0.8, 1.5)
 
 
 def kill_leader(it, options):
-    """SIGKILL of a node that leads a third of everything (and now and then the meta group)."""
+    """Kills a leader with SIGKILL.  Now and then it also leads the meta group."""
     for number in range(1, options.kills + 1):
         it.wait_home()
         kill_and_restart(it, it.leading_node(), number, options.kills)
 
 
 def kill_follower(it, options):
-    """SIGKILL of a node that leads nothing: nobody may notice."""
+    """Kills a node that leads nothing, which no client of another node may notice."""
     times = max(2, options.kills // 4)
     for number in range(1, times + 1):
         victim = it.nodes[number % 3]
@@ -70,7 +71,7 @@ def kill_and_restart(it, victim, number, of):
 
 
 def kill_all(it, options):
-    """SIGKILL of all three at the same moment, and a supervisor that starts them again."""
+    """Kills all three nodes at the same moment, and restarts them as a supervisor would."""
     times = max(2, options.kills // 10)
     for number in range(1, times + 1):
         it.wait_home()
@@ -89,7 +90,7 @@ def kill_all(it, options):
 
 
 def stop_leader(it, options):
-    """SIGSTOP and SIGCONT of a node that leads: it must come back harmless."""
+    """Pauses a leader with SIGSTOP.  After SIGCONT it must not act on its lost leadership."""
     plan = [0.2] * max(2, options.kills // 10) + [2.0] * max(2, options.kills // 20)
     plan += [5.0] if options.quick else [30.0]
     for number, seconds in enumerate(plan, 1):
@@ -105,7 +106,7 @@ def stop_leader(it, options):
 
 
 def kill_loop(it, options):
-    """SIGKILL of a random node every 0 to 3 s, restarted at once, without waiting for anything."""
+    """Kills a random node every 0 to 3 s, and restarts it without waiting for it to recover."""
     for number in range(1, options.kills + 1):
         victim = it.rng.choice(it.nodes.nodes)
         it.check_alive()
@@ -120,7 +121,8 @@ def kill_loop(it, options):
     it.wait_home()
 
 
-# word -> name, story, and for clusters that grow how many nodes more, and options
+# Each word of the command line selects a scenario's name and function.  A scenario whose cluster
+# grows also has the number of spare nodes, and the nodes' options.
 STORIES = {
     "leader": ("kill the leader", kill_leader),
     "follower": ("kill a follower", kill_follower),

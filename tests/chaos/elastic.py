@@ -15,7 +15,8 @@ from load import CLIENTS, PROCESSES
 from scenario import Trouble, progress
 
 ITEMS, ITEM_BYTES = 60000, 500
-OPTIONS = ("--migrate-rate", "2")   # MiB/s of each node: moves take seconds, not moments
+# Each node migrates 2 MiB/s, so that a move lasts long enough to be interrupted.
+OPTIONS = ("--migrate-rate", "2")
 SPARE = 2
 MEMBERS_MIN = 3
 DOWN_S = 2.0
@@ -65,7 +66,7 @@ def grow(it):
 
 
 def choose(it):
-    """Who leaves."""
+    """Picks the nodes to drain at random."""
     return it.rng.sample(it.nodes.running(), len(it.nodes.running()) - MEMBERS_MIN)
 
 
@@ -77,7 +78,7 @@ def await_all_left(it, leaving):
 
 
 def kill(it, phase, number):
-    """SIGKILL of a random node a moment after now, and its return."""
+    """Kills a random node within the next second, and restarts it."""
     time.sleep(it.rng.random())
     victim = it.rng.choice(it.nodes.running())
     if victim.process.poll() is not None:
@@ -98,7 +99,7 @@ def kill(it, phase, number):
 
 
 def is_back(node):
-    """It serves; or it has left meanwhile, having been drained."""
+    """Returns whether the node serves again, or has ended because it was drained."""
     try:
         return node.process.poll() is not None or node.command("PING") == "PONG"
     except (OSError, EOFError):
@@ -106,7 +107,7 @@ def is_back(node):
 
 
 def failed_requests(it, leaving):
-    """What a planned change must not cost."""
+    """Describes the failed requests, of which a planned change must cause none, or returns None."""
     errors = {word: count for word, count in it.errors.items() if word != "LOST"}
     if errors:
         return f"requests failed: {errors}"

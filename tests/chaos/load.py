@@ -65,7 +65,7 @@ class Loads:
         return sum(len(history) for history in self.histories.values())
 
     def read_all_once_more(self):
-        """What every node says at the end belongs to the histories."""
+        """Reads every key from every node, and adds those final reads to the histories."""
         for key, history in self.histories.items():
             for node in self.nodes.running():
                 begin = time.monotonic()
@@ -73,7 +73,7 @@ class Loads:
                 history.append(Operation(begin, time.monotonic(), "GET", answer))
 
     def trouble(self):
-        """What is wrong with what the clients saw; None: nothing."""
+        """Describes what is wrong with what the clients saw, or returns None."""
         if self.failure:
             return self.failure
         for key, history in self.histories.items():
@@ -87,7 +87,7 @@ class Loads:
         return self._diverging()
 
     def _diverging(self, timeout_s=20):
-        """A key that some node keeps having another value of; every node is asked for its own."""
+        """Describes a key whose replicas still differ after the timeout, or returns None."""
         deadline = time.monotonic() + timeout_s
         for key in self.histories:
             while True:

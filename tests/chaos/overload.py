@@ -27,12 +27,13 @@ SAY_EVERY_S, ANSWER_S = 60, 120
 
 
 def hog():
-    while True:     # until it is killed
+    # The loop ends when the process is killed.
+    while True:
         sum(range(100000))
 
 
 def write(nodes, number, stopped, pipe):
-    """SETs of its own keys in turn, a GET before each hundred; through one node after the other."""
+    """Writes its own keys in pipelines of one GET and DEPTH SETs, through each node in turn."""
     acknowledged, count, errors, wrong, longest, at = {}, 0, 0, 0, 0.0, number
     connection = None
     while not stopped.is_set():
@@ -53,7 +54,8 @@ def write(nodes, number, stopped, pipe):
                     acknowledged[key] = count + i
                 else:
                     errors += 1
-                    acknowledged.pop(key, None)     # it may have happened
+                    # A write that failed may still have been applied.
+                    acknowledged.pop(key, None)
             count += DEPTH
         except (OSError, EOFError):
             errors += 1
@@ -69,7 +71,8 @@ def write(nodes, number, stopped, pipe):
 
 
 def lost(nodes, acknowledged):
-    """Of each node is asked a part of the keys."""
+    """Counts the acknowledged writes that are missing.  Each node is asked for a part of the
+    keys."""
     missing = 0
     keys = sorted(acknowledged)
     for number, node in enumerate(nodes):

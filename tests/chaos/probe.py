@@ -18,14 +18,16 @@ import time
 import cluster as cluster_module
 from history import INFINITY
 
-PAUSE_S = 0.01       # between an answer and the next request: the resolution of an outage
-TIMEOUT_S = 1.0      # a client's patience
+# A probe pauses this long after a reply, which limits how exactly an outage is measured.
+PAUSE_S = 0.01
+# A probe gives up a request after this time.
+TIMEOUT_S = 1.0
 BATCH_S = 0.2
 READ_EVERY = 10
 
 
 class Seen:
-    """One request and what became of it."""
+    """The record of one request and its outcome."""
     __slots__ = ("probe", "node", "begin", "end", "is_write", "value", "answer")
 
     def __init__(self, *values):
@@ -44,12 +46,13 @@ class Probe:
         self.home, self.homings = node, 0
         self.selector, self.seen = selector, seen
         self.socket, self.buffer = None, b""
-        self.begin = None            # when the request under way was sent; None: none is
+        # This is when the pending request was sent, or None without one.
+        self.begin = None
         self.next_at = time.monotonic()
         self.count = 0
 
     def go_home(self, homings):
-        """Back to the node that it began with, between two requests."""
+        """Returns to the node that the probe began with, unless a request is pending."""
         if self.begin is None and self.homings != homings:
             self.homings = homings
             if self.socket is not None and self.node != self.home:
@@ -135,7 +138,7 @@ class Probe:
 
 
 def run_probes(keys, ports, stopped, homings, queue):
-    """The probes' process.  keys: of each probe its key and the node it begins with."""
+    """Runs all probes until `stopped` is set.  `keys` has each probe's key and first node."""
     selector, seen = selectors.DefaultSelector(), []
     probes = [Probe(i, key, ports, node, selector, seen) for i, (key, node) in enumerate(keys)]
     sent_at = time.monotonic()
@@ -158,7 +161,7 @@ def run_probes(keys, ports, stopped, homings, queue):
 
 
 class Prober:
-    """The probes, from outside."""
+    """Starts the probes' process, and collects what the probes record."""
 
     def __init__(self, keys, ports):
         context = multiprocessing.get_context("fork")
@@ -167,8 +170,10 @@ class Prober:
         self.homings = context.Value("i", 0)
         self.process = context.Process(target=run_probes, daemon=True,
                                        args=(keys, ports, self.stopped, self.homings, self.queue))
-        self.seen = [[] for _ in keys]   # of each probe, in order
-        self.seen_until = 0.0            # all that happened before has arrived
+        # Each probe has a list of its records, in order.
+        self.seen = [[] for _ in keys]
+        # All records from before this time have arrived.
+        self.seen_until = 0.0
         self.process.start()
         self.taker = threading.Thread(target=self._take, daemon=True)
         self.taker.start()
@@ -181,7 +186,8 @@ class Prober:
             self.seen_until = until
 
     def send_home(self):
-        """Whoever has gone to another node returns: each pair of nodes has its probe again."""
+        """Sends every probe back to its first node, so that each pair of nodes has a probe
+        again."""
         self.homings.value += 1
         time.sleep(0.5)
 
@@ -193,8 +199,9 @@ class Prober:
             raise RuntimeError("the probes hang")
 
     def longest_wait(self, since, until, without_node=None):
-        """The longest time that some probe waited for an acknowledged write, of the waits that
-        began between these moments; without the probes that used a node at the beginning."""
+        """Returns the longest time that a probe waited for an acknowledged write, among the waits
+        that began between `since` and `until`.  Probes that used `without_node` at `since` do not
+        count."""
         deadline = time.monotonic() + 30
         while self.seen_until < until and time.monotonic() < deadline:
             time.sleep(0.01)
@@ -219,7 +226,7 @@ class Prober:
         return max(worst, until - last)
 
     def errors(self):
-        """Error replies by their first word."""
+        """Counts the error replies by their first word."""
         words = {}
         for seen in self.seen:
             for one in seen:
@@ -229,7 +236,7 @@ class Prober:
         return words
 
     def lost(self):
-        """At which nodes connections broke: number -> how often."""
+        """Counts the broken connections by the number of their node."""
         counts = {}
         for seen in self.seen:
             for one in seen:
@@ -238,7 +245,7 @@ class Prober:
         return counts
 
     def histories(self):
-        """For the judge: key -> operations."""
+        """Returns the operations on each key, as history.judge takes them."""
         found = {}
         for (key, _), seen in zip(self.keys, self.seen):
             operations = (cluster_module.observed(s.begin, s.end, s.is_write, s.value, s.answer)

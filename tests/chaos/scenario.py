@@ -25,18 +25,20 @@ from probe import Prober
 
 NODES = 3
 IS_SHARDED = bool(os.environ.get("SHARDED"))
-STAY = 100            # requests, then a client goes on to another node, where those come and go
-SETTLE_S = 15         # so long the leaders may take to go back home before the next fault
+# In a cluster that grows and shrinks, a client changes its node after this many requests.
+STAY = 100
+# Leadership may take this long to return to its first nodes before the next fault.
+SETTLE_S = 15
 KEPT = os.path.join(harness.ROOT, "build", "chaos")
 FAILURES = (RuntimeError, OSError, EOFError, ValueError, KeyError, TypeError)
 
 
 class Trouble(RuntimeError):
-    """Something that must not happen."""
+    """A violation that fails the scenario."""
 
 
 class Fault:
-    """stopped: the node whose clients are stuck with it (SIGSTOP), or None."""
+    """One injected fault.  `stopped` is the node that SIGSTOP pauses with its clients, or None."""
 
     def __init__(self, what, stopped=None):
         self.what, self.stopped = what, stopped
@@ -52,11 +54,13 @@ class Scenario:
         self.name, self.rng = name, random.Random(seed)
         self.faults, self.notes, self.trouble = [], [], None
         self.operations, self.errors, self.lost, self.seconds = 0, {}, {}, 0.0
-        self.checks = []              # of the story, when the load has ended: text or None
+        # These functions run when the load has ended.  Each describes a violation, or returns None.
+        self.checks = []
         self.stay = STAY if spare else cluster.INFINITY
         self.nodes = cluster.Quick(NODES, *options, spare=spare, is_sharded=IS_SHARDED)
         self.loads = self.prober = None
-        self.processes = []           # of the load
+        # These processes generate the load.
+        self.processes = []
 
     def run(self, story):
         progress(f"{self.name}:")
@@ -87,7 +91,7 @@ class Scenario:
         time.sleep(1.0)
 
     def _wait_still(self):
-        """Until no partition has had another leader for two seconds: all are where they belong."""
+        """Waits until no partition has changed its leader for two seconds."""
         before, since = None, time.monotonic()
 
         def is_still():
@@ -101,7 +105,8 @@ class Scenario:
             self.note("leadership never came to rest")
 
     def _choose_keys(self):
-        """For each leader and each node a key that the one leads, to be asked for at the other."""
+        """Chooses a key for each pair of a leader and a node.  The leader leads the key, and a
+        probe asks the node for it."""
         leaders = range(NODES) if IS_SHARDED else [self.nodes.leader_of("k").number - 1]
         wanted = {leader: list(range(NODES)) for leader in leaders}
         chosen, partitions = [], set()
@@ -123,7 +128,7 @@ class Scenario:
         return self.faults[-1]
 
     def measure(self, fault, number, of):
-        """Both waits, once what follows the fault has been seen; and a line about it."""
+        """Records and prints the longest wait of a write during the fault, and after it."""
         stopped = fault.stopped.number - 1 if fault.stopped else None
         fault.outage = self.prober.longest_wait(fault.begin, fault.healed, stopped)
         fault.after = self.prober.longest_wait(fault.healed, time.monotonic())
@@ -131,26 +136,27 @@ class Scenario:
                  f"after {fault.after:.2f} s")
 
     def leaders(self):
-        """Who leads the probes' keys, as any node knows; None where nobody does."""
+        """Returns the index of the leader of each probe's key, or None where there is no leader."""
         found = [self.nodes.leader_of(key) for key, _, _ in self.probe_keys]
         return [node.number - 1 if node else None for node in found]
 
     def leading_node(self):
-        """A random node of those that lead a probe's key."""
+        """Returns a random node among those that lead a probe's key."""
         leading = {at for at in self.leaders() if at is not None}
         return self.nodes[self.rng.choice(sorted(leading))] if leading else self.nodes[0]
 
     def wait_home(self):
-        """Until every key is led by its first leader again."""
+        """Waits until every probe's key is led by its first leader again."""
         home = [leader for _, leader, _ in self.probe_keys]
-        if not IS_SHARDED:      # nothing brings it back by itself
+        # With one group, leadership does not return by itself.
+        if not IS_SHARDED:
             self.nodes.wait_settled()
             self.nodes.hand_to(self.nodes[home[0]])
         elif not self.wait(lambda: self.leaders() == home, SETTLE_S):
             self.note(f"leaders were not back home after {SETTLE_S} s")
 
     def wait(self, condition, timeout_s):
-        """True when the condition became true."""
+        """Waits for the condition, and returns whether it became true in time."""
         deadline = time.monotonic() + timeout_s
         while time.monotonic() < deadline:
             self.check_alive()
@@ -196,7 +202,7 @@ class Scenario:
                 self.trouble = f"n{node.number} ended with {status} when asked to stop"
 
     def _keep(self):
-        """Logs, and what clients saw, for whoever looks for the reason."""
+        """Saves the logs, the faults and the clients' histories of a failed scenario."""
         path = os.path.join(KEPT, f"{self.name.replace(' ', '-')}-{int(time.time())}")
         os.makedirs(path, exist_ok=True)
         for node in self.nodes.nodes:

@@ -10,13 +10,15 @@ import json
 
 import wire
 
+
 def info(client, *sections):
-    """INFO as tools read it: every line is a heading, empty, or name:value."""
+    """Returns the fields of INFO.  Every line has to be a heading, empty, or name:value."""
     fields = {}
     for line in client.call("INFO", *sections).decode().split("\r\n"):
         if line and not line.startswith("# "):
             name, value = line.split(":", 1)
-            assert name not in fields or name == "module", f"{name} twice"     # as in Redis
+            # Only the field "module" may repeat, as in Redis.
+            assert name not in fields or name == "module", f"{name} twice"
             fields[name] = value
     return fields
 
@@ -35,8 +37,8 @@ class Json(wire.Client):
 
 
 def matches(value, shape):
-    """Whether a JSON value has the shape: a type, a set of allowed values, a list of one shape, or
-    an object with at least these members."""
+    """Returns whether a JSON value has the shape.  A shape is a type, a set of allowed values, a
+    list of one shape, or an object with the members that the value needs at least."""
     if isinstance(shape, dict):
         return isinstance(value, dict) and all(
             name in value and matches(value[name], part) for name, part in shape.items())

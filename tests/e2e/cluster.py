@@ -32,17 +32,23 @@ import summary
 from history import INFINITY, Operation, judge
 
 START_S = 60
-STEADY_LOOKS = 6    # alike in a row: they span two of the steps in which a node hands over
-# For a Quick cluster in which a leader fails, and whose test bears no other election.
+# Leadership is steady after this many equal samples, which span two of the steps in which a node
+# hands over.
+STEADY_SAMPLES = 6
+# These options suit a Quick cluster in which a leader fails, and whose test tolerates no other
+# election.
 PATIENT = ("--election-timeout-ms", "2000")
-# How an answer of a node that starts or dies may fail.
+# A request to a node that is starting or dying may raise these.
 FAILURES = (OSError, EOFError, ValueError, KeyError, TypeError)
-LOST = "UNKNOWN connection lost"     # instead of a reply
-SILENT = re.compile(r'leader_silent\W+leader[=":]+([\w?]+)')     # in either format of the log
+# This error stands in for the reply when a connection breaks.
+LOST = "UNKNOWN connection lost"
+# This matches the event in both formats of the log.
+SILENT = re.compile(r'leader_silent\W+leader[=":]+([\w?]+)')
 
 
 def await_true(what, condition, within_s=harness.WAIT_S):
-    """harness.await_true, of nodes that start and die meanwhile; what all say of all is long."""
+    """Waits like harness.await_true, but tolerates nodes that start or die meanwhile.  It polls
+    less often, because replies about the whole cluster are long."""
     harness.await_true(what, condition, within_s, despite=FAILURES, pause_s=0.1)
 
 
@@ -54,10 +60,12 @@ class Node:
         self.port, self.cluster_port = harness.free_port(), harness.free_port()
         self.slot_port = harness.free_port() if cluster.has_slot_ports else 0
         self.directory = os.path.join(cluster.directory, f"n{number}")
-        self.options = []       # of this node alone
+        # These options go to this node alone.
+        self.options = []
         self.program = harness.MINIDB
         self.process = None
-        self.has_failed = False     # the test has killed or stopped it at some time
+        # This is true once the test has killed or stopped the node.
+        self.has_failed = False
 
     def command_line(self):
         line = [self.program, "--node-id", f"n{self.number}", "--port", str(self.port),
@@ -70,7 +78,8 @@ class Node:
         return line
 
     def environment(self):
-        """Not a flag: released programs, which have no choice of groups, pass over this."""
+        """Returns the node's environment.  It sets the groups by a variable and not by a flag,
+        because releases without that option ignore the variable."""
         groups = self.cluster.groups
         if self.cluster.is_sharded:
             groups = self.cluster.option("--partitions", 256)
@@ -95,7 +104,8 @@ class Node:
                     return
             except (OSError, EOFError):
                 pass
-            time.sleep(0.02)    # it starts, or it loads its data
+            # The node is still starting, or loading its data.
+            time.sleep(0.02)
         raise RuntimeError(f"n{self.number} does not serve: {self.log()[-2000:]}")
 
     def log(self):
@@ -126,8 +136,9 @@ class Node:
         return self.json({"type": "CLUSTER", "command": command})["data"]
 
     def follows(self, shard):
-        """Whether it has what a row of SHARDS tells of the only group, counts in every group, and
-        knows all members to be alive and in their places."""
+        """Returns whether the node has caught up with the only group, which `shard` (a row of
+        SHARDS) describes.  It must also know of no pending move, and suspect no member and no
+        group."""
         route, moves = self.asked("ROUTE k"), self.asked("MIGRATE STATUS")
         applied = {one["id"]: one["applied_index"] for one in self.asked("REPLICAS k")}
         name, holders = f"n{self.number}", [one["id"] for one in shard["replicas"]]
@@ -140,13 +151,13 @@ class Node:
                 and "raft_groups_suspect:0" in self.command("INFO", "raft"))
 
     def changes_voters(self):
-        """Whether a group that it leads is in a joint configuration, or a voter may think so.
-        SHARDS shows neither that nor forgotten voters.  Released programs make no report."""
+        """Returns whether a group that it leads is in a joint configuration, or a voter may think
+        so.  SHARDS shows neither that nor forgotten voters.  Released programs make no report."""
         return bool(re.search(r"(?m)^(incoming|outgoing|voter \(forgotten|voter \S+ is at entry)",
                               self.command("CLUSTER", "REPORT")))
 
     def await_dispensable(self):
-        """Until every group, also the meta group, keeps a majority without this node."""
+        """Waits until every group, also the meta group, keeps a majority without this node."""
         done = subprocess.run(
             [harness.MINIDB_CLI, "-h", self.host, "-p", str(self.port), "safe-to-stop",
              f"n{self.number}", "--wait", "--timeout", str(harness.WAIT_S)],
@@ -160,7 +171,7 @@ class Error(str):
 
 
 class Connection:
-    """RESP2, one request at a time."""
+    """A RESP2 connection that sends one request at a time."""
 
     def __init__(self, node, timeout_s=10, port=None):
         self.socket = socket.create_connection((node.host, port or node.port), timeout_s)
@@ -211,14 +222,15 @@ class Connection:
 
 
 class Cluster:
-    """Leaders stay where they are, and requests wait, also when the machine or its disk stalls for
-    seconds.  If a leader is given up all the same, the logs are printed.  Tests in which leaders
-    fail take Quick.
+    """A cluster with long timeouts: leaders stay, and requests wait, even when the machine or its
+    disk stalls for seconds.  If a leader is replaced all the same, the logs are printed.  Tests in
+    which leaders fail use Quick.
 
-    spare: nodes more than that, which clients know and which somebody else starts, or never.
-    is_steady: it is handed out when leaders have stopped moving, some seconds later.
-    is_sharded: a group for each partition, however few the nodes are.
-    groups: the option; with "auto" a fourth node means several groups.  None: the default."""
+    `spare` is a number of further nodes that clients know, and that the test may start itself.
+    With `is_steady`, start() waits until leaders have stopped moving, which takes some seconds.
+    With `is_sharded`, each partition has its own group, however few the nodes are.  `groups` is the
+    value of that option, or None for its default; with "auto", a fourth node brings several
+    groups."""
 
     TIMEOUTS = ("--election-timeout-ms", "10000", "--request-timeout", "30000")
 
@@ -238,11 +250,11 @@ class Cluster:
         return Node(self, number)
 
     def option(self, name, default):
-        """The number that all nodes were given."""
+        """Returns the value of a numeric option that all nodes were given."""
         return int(self.options[self.options.index(name) + 1]) if name in self.options else default
 
     def running(self):
-        """Those that have been started and have not left."""
+        """Returns the nodes that have been started and have not left."""
         return [node for node in self.nodes if node.process is not None]
 
     def names(self):
@@ -257,12 +269,12 @@ class Cluster:
         return self
 
     def missed_leaders(self):
-        """How often each has not been heard for an election timeout."""
+        """Counts for each node how often, as leader, it was not heard for an election timeout."""
         return collections.Counter(name for node in self.running() if os.path.exists(node.log_path)
                                    for name in SILENT.findall(node.log()))
 
     def tell_of_elections(self):
-        """Those since the cluster has formed that the test has not asked for."""
+        """Reports the elections since the cluster formed that the test did not cause."""
         missed = self.missed_leaders() - self.missed_at_start
         if unasked := set(missed) - {f"n{node.number}" for node in self.nodes if node.has_failed}:
             summary.note(f"an election that nobody asked for: {', '.join(sorted(unasked))} led")
@@ -288,9 +300,10 @@ class Cluster:
         self.missed_at_start = self.missed_leaders()
 
     def wait_settled(self, timeout_s=60):
-        """Until every partition has a leader, all its voters and no learner, and every node takes
-        part: it leads some, or has caught up with the only group.  Returns how many each leads.  Of
-        two nodes one leads all, and the other one learns."""
+        """Waits until every partition has a leader, all its voters and no learner, and every node
+        takes part: it leads some, or has caught up with the only group.  Returns how many
+        partitions each node leads.  In a cluster of two, one node leads all and the other is a
+        learner."""
         factor = self.option("--replication-factor", 3)
         learners = int(len(self.nodes) == len(self.running()) == 2)
         copies = 2 if learners else min(factor, len(self.running()))
@@ -316,13 +329,13 @@ class Cluster:
         raise RuntimeError("the cluster did not settle:\n" + self.nodes[0].log()[-3000:])
 
     def wait_steady(self, timeout_s=60):
-        """Until nothing is to be moved any more: leaders stay where they are unless one is lost."""
+        """Waits until leadership is balanced, after which it moves only when a leader is lost."""
         seen = []
 
         def is_even():
             spread = self.wait_settled(timeout_s)
             seen.append(spread)
-            if seen[-STEADY_LOOKS:] != [spread] * STEADY_LOOKS:
+            if seen[-STEADY_SAMPLES:] != [spread] * STEADY_SAMPLES:
                 return f"leaders move: {spread}"
             even = sum(spread.values()) / len(spread)
             shards = self.running()[0].asked("SHARDS")
@@ -331,7 +344,7 @@ class Cluster:
         await_true("leadership is spread", is_even, timeout_s)
 
     def hand_to(self, leader):
-        """Until this node leads everything."""
+        """Moves the leadership of all partitions to this node, and waits for that."""
         name = f"n{leader.number}"
 
         def leads_all():
@@ -343,7 +356,7 @@ class Cluster:
         await_true(f"{name} leads everything", leads_all)
 
     def leader_of(self, key, asked=None):
-        """The node that leads a key's partition."""
+        """Returns the node that leads a key's partition, or None."""
         for node in [asked] if asked else self.nodes:
             try:
                 found = node.json({"type": "CLUSTER", "command": f"LEADER {key}"})["data"]
@@ -355,8 +368,9 @@ class Cluster:
 
 
 class Quick(Cluster):
-    """For tests in which leaders fail: it has the server's own timeouts, or those that are named.
-    So leaders also change when the machine stalls, and the test has to bear that."""
+    """A cluster for tests in which leaders fail.  It has the server's default timeouts unless
+    others are given, so the test has to tolerate that leaders also change when the machine
+    stalls."""
 
     TIMEOUTS = ()
 
@@ -364,13 +378,13 @@ class Quick(Cluster):
         super().__init__(count, *options, is_steady=is_steady, **more)
 
     def tell_of_elections(self):
-        """The test has asked for them."""
+        """Reports nothing, because such a test expects elections."""
 
 
 # ── load ──────────────────────────────────────────────────────────────────────────────────────────
 
 class JsonConnection:
-    """JSON lines, one request at a time; the shape of Connection."""
+    """A connection that sends JSON lines one at a time.  Its `command` works like Connection's."""
 
     def __init__(self, node, timeout_s=10):
         self.socket = socket.create_connection((node.host, node.port), timeout_s)
@@ -413,8 +427,10 @@ class Load:
         self.histories = {key: [] for key in self.keys}
         self.counted = {}
         self.errors = {}
-        self.lost = {}       # number of a node -> how often
-        self.gaps = []       # seconds without any acknowledged write, of each client
+        # This counts the broken connections by the number of their node.
+        self.lost = {}
+        # This holds each client's longest time without an acknowledged write, in seconds.
+        self.gaps = []
         self.lock = threading.Lock()
         self.threads = [threading.Thread(target=self._guard, args=(self._registers, i, seed))
                         for i in range(clients)]
@@ -443,11 +459,12 @@ class Load:
     def _guard(self, run, number, seed):
         try:
             run(number, random.Random(seed * 1000 + number))
-        except BaseException as failure:  # pylint: disable=broad-except
+        except BaseException as failure:
             self.failure = failure
 
     def _connect(self, at, kind):
-        """A connection to the at-th node, or to the next that takes one; and that node."""
+        """Connects to the node at index `at`, or to the next that accepts.  Returns the connection
+        and its node."""
         while self._runs():
             for i in range(len(self.cluster.nodes)):
                 node = self.cluster.nodes[(at + i) % len(self.cluster.nodes)]
@@ -509,7 +526,8 @@ class Load:
             connection.close()
 
     def _counter(self, number, rng):
-        """Increments over JSON with client and seq, repeated at any node until it is answered."""
+        """Increments a counter over JSON with `client` and `seq`.  Each request is repeated at
+        random nodes until it is answered."""
         name, seq = f"counter:{self.name}{number}", 0
         while self._runs():
             seq += 1
@@ -534,7 +552,7 @@ class Load:
             self.counted[name] = seq
 
     def trouble(self):
-        """What is wrong with what the clients saw; None: nothing."""
+        """Describes what is wrong with what the clients saw, or returns None."""
         for key, history in self.histories.items():
             wrong = judge(history)
             if wrong:
@@ -555,12 +573,13 @@ class Load:
 
 
 def first_word(text):
-    """Of an error reply; LOST when there was none."""
+    """Returns the first word of an error reply, or "LOST" when the connection broke instead."""
     return "LOST" if text == LOST else text.split()[0]
 
 
 def observed(begin, end, is_write, value, answer):
-    """What an answer says about a SET of `value` or about a GET; None: nothing."""
+    """Returns the operation that a reply to a GET, or to a SET of `value`, adds to a history.  A
+    failed GET adds none."""
     if not isinstance(answer, Error):
         return Operation(begin, end, "SET" if is_write else "GET", value if is_write else answer)
     if not is_write:
@@ -571,7 +590,7 @@ def observed(begin, end, is_write, value, answer):
 
 
 def ask_until(cluster, *arguments, timeout_s=30):
-    """The first answer of any node that is no error."""
+    """Asks the nodes in turn, and returns the first reply that is not an error."""
     return _ask_until(cluster.nodes, arguments, timeout_s)
 
 

@@ -61,9 +61,10 @@ PORTS = [FIRST_PORT + block * CLUSTER_PORT_OFFSET + at
 GIVEN = []
 
 
-def give_notes_a_place():
-    """A killed server leaves its note behind.  Child processes inherit the folder.  Its name says
-    which process removes it, because that one may fork, or start again by exec."""
+def make_notes_folder():
+    """Makes a temporary folder for the servers' notes, which a killed server leaves behind.  Child
+    processes inherit the folder.  Its name says which process removes it, because that one may
+    fork, or start again by exec."""
     def remove():
         if place.startswith(f"{prefix}{os.getpid()}-"):
             shutil.rmtree(place, ignore_errors=True)
@@ -76,7 +77,7 @@ def give_notes_a_place():
     atexit.register(remove)
 
 
-give_notes_a_place()
+make_notes_folder()
 
 
 def is_free(port):
@@ -89,8 +90,8 @@ def is_free(port):
 
 
 def free_port():
-    """Not one that was given lately: nobody listens on it before its node starts, nor while that is
-    down."""
+    """Returns a free port that was not handed out lately.  Such a port only looks free while its
+    node has not yet started, or is down."""
     for port in random.sample(PORTS, len(PORTS)):
         if (port not in GIVEN[-len(PORTS) * 3 // 4:] and is_free(port)
                 and is_free(port + CLUSTER_PORT_OFFSET)):
@@ -100,8 +101,8 @@ def free_port():
 
 
 def await_true(what, condition, within_s=WAIT_S, despite=(), pause_s=0.01):
-    """condition: True, or what is still missing.  Raising one of `despite` counts as not yet; all
-    else that it raises is trouble."""
+    """Polls `condition` until it returns True.  Any other result describes what is still missing.
+    An exception among `despite` counts as not yet, and all others are passed on."""
     deadline = time.monotonic() + within_s
     seen = None
     while time.monotonic() < deadline:
@@ -116,7 +117,8 @@ def await_true(what, condition, within_s=WAIT_S, despite=(), pause_s=0.01):
 
 
 def read_log(process, path):
-    """With what was logged before the last reply: a thread writes it, which may not have run."""
+    """Returns a server's log, after waiting for its logging thread to write what was logged before
+    the last reply."""
     def is_written():
         for thread in glob.glob(f"/proc/{process.pid}/task/*/stat"):
             with open(thread, "rb") as stat:
@@ -130,9 +132,10 @@ def read_log(process, path):
 
 
 class Server:
-    """One server process.  kind "minidb" or "redis" (a real one, to compare with)."""
+    """One server process.  `kind` is "minidb", or "redis" for a real Redis to compare with."""
 
-    def __init__(self, *options, kind="minidb", directory=None, env=None, program=None):
+    def __init__(self, *options: str, kind: str = "minidb", directory: str | None = None,
+                 env: dict[str, str] | None = None, program: str | None = None) -> None:
         self.program = program or ("redis-server" if kind == "redis" else MINIDB)
         self.kind = kind
         self.options = list(options)
@@ -142,7 +145,7 @@ class Server:
         self.env = {**os.environ, **(env or {})}
         self.process = None
 
-    def command_line(self):
+    def command_line(self) -> list[str]:
         if self.kind == "redis":
             return [self.program, "--port", str(self.port), "--bind", "127.0.0.1", "--save", "",
                     "--dir", self.directory, *self.options]
@@ -150,7 +153,7 @@ class Server:
                 os.path.join(self.directory, "data"), *self.options]
 
     def launch(self):
-        """Begins to start it."""
+        """Starts the process without waiting for it to serve."""
         self.log_path = os.path.join(self.directory, "log")
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(self.command_line(), stdin=subprocess.DEVNULL,
@@ -166,7 +169,8 @@ class Server:
                 raise RuntimeError(f"server ended at start: {self.log()}")
             try:
                 with socket.create_connection(("127.0.0.1", self.port), START_S) as connection:
-                    connection.sendall(b"PING\r\n")  # serving, not only listening
+                    # A reply shows that the server serves, and does not only listen.
+                    connection.sendall(b"PING\r\n")
                     if connection.recv(5) not in (b"", b"-LOAD"):
                         return self
             except OSError:
@@ -197,7 +201,8 @@ class Server:
         return self.stop(signal.SIGKILL)
 
     def command(self, *words):
-        """One command over a connection of its own: status, bulk, integer and error replies."""
+        """Sends one command over a new connection.  Reads status, bulk, integer and error
+        replies."""
         with socket.create_connection(("127.0.0.1", self.port), 30) as connection:
             request = b"*%d\r\n" % len(words)
             for word in words:
@@ -215,7 +220,8 @@ class Server:
         return self.start()
 
     def __exit__(self, kind=None, *_):
-        """A server that still runs must stop cleanly: sanitizers speak through the exit status."""
+        """Stops the server and demands exit status 0, because sanitizers report through the
+        status."""
         try:
             status = self.stop()
             if status not in (None, 0) and kind is None:
@@ -242,12 +248,14 @@ def tests_of(suite):
 
 
 def name_of(test):
-    """Class.test, also of one of its subtests; "setUpClass (Class)" of what ran for a class."""
+    """Returns "Class.test" for a test or one of its subtests, and "setUpClass (Class)" for a
+    class's fixture."""
     return getattr(test, "test_case", test).id().replace("__main__.", "")
 
 
 def cause_of(err):
-    """One line: the last place in a suite's own file, and what was raised."""
+    """Describes a failure in one line: the last place in the suite's own file, and the
+    exception."""
     places = [frame for frame in traceback.extract_tb(err[2])
               if os.path.basename(frame.filename).startswith("test_")]
     place = f"{os.path.basename(places[-1].filename)}:{places[-1].lineno}: " if places else ""
@@ -260,7 +268,8 @@ class Result(unittest.TextTestResult):
     def __init__(self, *arguments, **options):
         super().__init__(*arguments, **options)
         self.passed = set()
-        self.causes = {}    # of each test that has failed, the first
+        # This holds the first cause of each test that has failed.
+        self.causes = {}
 
     def has_failed(self, test, err):
         self.causes.setdefault(name_of(test), cause_of(err))
@@ -290,11 +299,12 @@ class Result(unittest.TextTestResult):
 
 class Program(unittest.TestProgram):
     def runTests(self):
-        """main() does."""
+        """Does nothing, because main() runs the tests."""
 
 
 def main(skip=None):
-    """Runs the tests of the calling module, and ends as summary.py says.  skip: why none can."""
+    """Runs the tests of the calling module, and exits as summary.py describes.  `skip` is a reason
+    to skip all of them."""
     program = Program(module="__main__", verbosity=int(os.environ.get("VERBOSE", "1")))
     names = [name_of(test) for test in tests_of(program.test)]
     if skip:

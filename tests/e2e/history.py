@@ -41,8 +41,8 @@ class Zone:
 
 
 def judge(history):
-    """None when the history of one register (missing at first) is linearizable, else what is
-    wrong."""
+    """Describes why the history of one register is not linearizable, or returns None.  The register
+    starts without a value."""
     zones, refused = {None: Zone(None, None)}, set()
     for op in history:
         if op.kind == "SET":
@@ -67,7 +67,7 @@ def judge(history):
 
 
 def _conflict(zones):
-    """Two values of which each must come before the other."""
+    """Looks for two values of which each must come before the other."""
     # Only zones with first < last can force themselves around another one, and these must not
     # overlap each other; so few comparisons are left.
     spans = sorted((z for z in zones if z.first < z.last), key=lambda z: z.first)

@@ -20,7 +20,8 @@ import unittest
 import cluster
 
 ENTERED = "MINIDB_HOSTS_ENTERED"
-RULE = "100"          # preference of the rules that cut
+# This is the preference of the routing rules that cut links.
+RULE = "100"
 SYSCTLS = {"net/ipv4/ip_forward": "1", "net/ipv4/conf/all/rp_filter": "0",
            "net/ipv4/conf/default/rp_filter": "0"}
 
@@ -32,7 +33,8 @@ def ip(*words):
 
 
 def is_permitted():
-    """Whether this process may make networks, and rules that know protocols."""
+    """Returns whether this process may create network namespaces, and rules that match
+    protocols."""
     script = ("ip link set lo up && echo 1 > /proc/sys/net/ipv4/ip_forward && "
               "ip link add v type veth peer name w && "
               f"ip rule add pref {RULE} iif v to 10.99.1.2 ipproto udp blackhole && "
@@ -46,7 +48,8 @@ def is_permitted():
 
 
 def enter():
-    """Starts this program again with a network of its own; SkipTest when that is not permitted."""
+    """Restarts this program in a network namespace of its own, or raises SkipTest without
+    permission."""
     if os.environ.get(ENTERED):
         ip("link", "set", "lo", "up")
         return
@@ -103,7 +106,7 @@ class HostCluster(cluster.Quick):
                            check=False)
 
     def cut(self, one, other, protocol=None):
-        """Nothing, or nothing of one protocol, goes from the one to the other any more."""
+        """Drops the traffic from `one` to `other`: all of it, or that of one protocol."""
         ip("rule", "add", "pref", RULE, "iif", one.cable, "to", other.host,
            *(["ipproto", protocol] if protocol else []), "blackhole")
         self.cuts += 1

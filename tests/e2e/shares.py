@@ -13,9 +13,11 @@ import random
 import cluster
 
 PARTITIONS = 256
-FEW_GROUPS = 16             # of four to eight nodes
+# A cluster of four to eight nodes has this many groups.
+FEW_GROUPS = 16
 REPLICAS = 3
-OVER = 1.10                 # a share may be so much above the mean
+# A node may hold this multiple of the mean number of partitions.
+OVER = 1.10
 LEADERS_OVER = 1.15
 BATCH = 500
 
@@ -25,7 +27,7 @@ def asked(node, command):
 
 
 def members(node):
-    """NODES as this node has it, without those that have left."""
+    """Returns this node's rows of NODES by id, without the members that have left."""
     return {one["id"]: one for one in asked(node, "NODES") if one["state"] != "LEFT"}
 
 
@@ -48,7 +50,7 @@ def add_items(node, count, size=64):
 
 
 def items_trouble(nodes, count, size=64):
-    """Every node still running has every item."""
+    """Describes an item that a running node does not return, or returns None."""
     for node in nodes.running():
         with cluster.Connection(node, 60) as connection:
             for first in range(0, count, BATCH):
@@ -65,9 +67,9 @@ def items_trouble(nodes, count, size=64):
 # ── shares ────────────────────────────────────────────────────────────────────────────────────────
 
 def is_shared(nodes):
-    """True, or what is still different: the groups are as many as they should be; each node that
-    runs holds its share, and leads it if there are several; all of them say the same; and SHARDS
-    names as holders whom NODES counts."""
+    """Returns True when the cluster is balanced, or else describes what differs.  It has to have
+    the expected number of groups.  Each running node holds its share, and leads its share if there
+    are several groups.  All nodes agree, and SHARDS names the holders that NODES counts."""
     names = nodes.names()
     groups = PARTITIONS if nodes.is_sharded else FEW_GROUPS if len(names) > REPLICAS else 1
     views = []
@@ -105,8 +107,9 @@ def await_shared(nodes, within_s=90):
 
 
 def at_any(nodes, *arguments):
-    """What one of the nodes that run answers: it is the cluster's answer.  It is asked again when
-    the cluster's leader has changed under it, or suspects a node that has stalled."""
+    """Sends a command to a random running node, and returns the cluster's decision.  The command is
+    repeated when the cluster's leader has changed meanwhile, or suspects a node that has
+    stalled."""
     answers = []
 
     def is_decided():
@@ -127,7 +130,7 @@ def at_any(nodes, *arguments):
 
 
 def is_moving(nodes):
-    """Whether some node says that partitions are on their way."""
+    """Returns whether some node reports a running migration."""
     for node in nodes.running():
         try:
             if asked(node, "MIGRATE STATUS")["running"] > 0:
@@ -144,7 +147,7 @@ def begin_drain(nodes, node):
 
 
 def left(node):
-    """Whether a drained node's process has ended; with another status than 0 this is trouble."""
+    """Returns whether a drained node's process has ended.  Raises if it did not end cleanly."""
     status = node.process.poll()
     if status is None:
         return False

@@ -11,16 +11,17 @@ import cluster
 import harness
 from cluster import await_true
 
-ROUNDS = int(os.environ.get("ROUNDS", "4"))  # killed leaders
+# This many leaders are killed.
+ROUNDS = int(os.environ.get("ROUNDS", "4"))
 
 
 def members(node):
-    """NODES as this node sees it, by id."""
+    """Returns this node's rows of NODES by id."""
     return {m["id"]: m for m in node.json({"type": "CLUSTER", "command": "NODES"})["data"]}
 
 
 def leader_and_others(nodes):
-    """Of those that run; all of them say so."""
+    """Waits until the running nodes agree on a leader, and returns it and the others."""
     running = [node for node in nodes.nodes if node.process and node.process.poll() is None]
     named = set()
 
@@ -36,7 +37,7 @@ def leader_and_others(nodes):
 
 
 def settings(node):
-    """replication-factor and down-replace-after, as this node knows them."""
+    """Returns replication-factor and down-replace-after, as this node knows them."""
     found = node.command("CONFIG", "GET", "CLUSTER", "*")
     return int(found[1]), int(found[3])
 
@@ -104,7 +105,7 @@ class AnyNode(harness.TestCase):
                                            "replication-factor", 1), "OK")
             for node in nodes.nodes:
                 await_true("all know", lambda n=node: settings(n) == (1, 900))
-            # What is wrong, the leader says; what is said of "myself" is the asked node's.
+            # Errors come from the leader, but "myself" means the node that was asked.
             self.assertEqual(asked.command("CONFIG", "SET", "CLUSTER", "apples", 8),
                              "ERR Unknown option of the cluster - 'apples'")
             self.assertIn("must be between 1 and 7", asked.command(
@@ -119,11 +120,11 @@ class AnyNode(harness.TestCase):
                 "CLUSTER", "FORGET", f"n{asked.number}"))
             self.assertIn("is alive", asked.command("CLUSTER", "FORGET", f"n{leader.number}"))
             self.assertEqual(settings(leader), (1, 900))
-            # The same over JSON.
+            # JSON requests are forwarded in the same way.
             answer = asked.json({"type": "CLUSTER", "id": 7,
                                  "command": "CONFIG SET CLUSTER down-replace-after 901"})
             self.assertEqual(answer, {"id": 7, "success": True, "data": "OK"})
-            # And in a pipeline each sees the one before.
+            # In a pipeline, each command sees the effect of the one before.
             with cluster.Connection(asked) as connection:
                 for value in (902, 903):
                     connection.send("CONFIG", "SET", "CLUSTER", "down-replace-after", value)
@@ -142,7 +143,7 @@ class AnyNode(harness.TestCase):
             self.assertTrue(answer == "OK" or "no majority" in answer, answer)
 
     def test_changes_at_once_through_all_nodes(self):
-        """Each is decided after the one before, and of four nodes one can go."""
+        """Concurrent drains are decided one after another, so at most one of four nodes may go."""
         with cluster.Cluster(4) as nodes:
             leader, others = leader_and_others(nodes)
             connections = [cluster.Connection(node, 30) for node in nodes.nodes]
@@ -151,7 +152,7 @@ class AnyNode(harness.TestCase):
             answers = [connection.reply() for connection in connections]
             for connection in connections:
                 connection.close()
-            # A leader that is drained hands over, and what was on its way to it is in doubt.
+            # A drained leader hands over, which leaves requests on their way to it in doubt.
             self.assertLessEqual(answers.count("OK"), 1, answers)
             for answer in answers:
                 self.assertRegex(answer, "^(OK$|ERR with two nodes left|UNKNOWN )")
@@ -187,7 +188,7 @@ class AnyNode(harness.TestCase):
                               [value for value in writer.unknown if value > writer.done[-1]])
             watcher.is_over = True
             watcher.join(60)
-            # NOQUORUM and TRYAGAIN are definite; others have no place here.
+            # NOQUORUM and TRYAGAIN are definite refusals.  No other refusal may occur.
             for value, answer in refused.items():
                 self.assertTrue(answer.startswith(("NOQUORUM", "TRYAGAIN")), (value, answer))
             self.assertGreaterEqual(len(watcher.seen), 3)

@@ -63,8 +63,8 @@ class Terminal:
             self.text += piece.decode("utf-8", "replace")
 
     def type(self, keys, pattern, at_prompt=True):
-        """Keys mean one thing to the line editor, and another to the terminal while a command runs:
-        they are typed when the one that they are meant for listens."""
+        """Types keys, and waits for `pattern`.  It first waits for the prompt or for a running
+        command, because the line editor and the terminal interpret keys differently."""
         harness.await_true("a prompt" if at_prompt else "a command runs", pause_s=0.002, condition=(
             lambda: (termios.tcgetattr(self.fd)[3] & termios.ICANON == 0) == at_prompt))
         start = len(self.text)
@@ -82,7 +82,8 @@ class Terminal:
                        and os.read(self.fd, 65536)):
                     pass
             except OSError:
-                pass  # the other side is closed
+                # The program has closed the terminal.
+                pass
             pid, status = os.waitpid(self.process, os.WNOHANG)
             if pid:
                 self.process = None
@@ -100,7 +101,7 @@ class Terminal:
 
 
 def first_row(text):
-    """What an xterm shows in it."""
+    """Returns the first row of the text as an xterm would show it."""
     row, at, saved = [" "] * 200, 0, 0
     for number, code, other in re.findall(r"\033\[?(\d*?)([A-Za-z]|(?<=\033)[78])|(.)",
                                           text.split("\n")[0]):
@@ -136,7 +137,7 @@ class CliCase(harness.TestCase):
 
     @contextlib.contextmanager
     def server_stopped(self):
-        """A command takes as long as the test wants."""
+        """Pauses the server, so that a command stays pending as long as the test wants."""
         self.server.process.send_signal(signal.SIGSTOP)
         os.waitpid(self.server.process.pid, os.WUNTRACED)
         try:
@@ -194,7 +195,8 @@ class OneCommand(CliCase):
         result = self.run_cli("--json", "NOSUCH")
         self.assertIn("unknown command", json.loads(result.stdout)["error"])
         self.assertEqual(result.returncode, 1)
-        with socket.socket() as nobody:     # ours, and does not listen
+        # The test holds this port, and does not listen on it.
+        with socket.socket() as nobody:
             nobody.bind(("127.0.0.1", 0))
             result = self.run_cli("-p", str(nobody.getsockname()[1]), "PING")
         self.assertEqual(result.returncode, 1)
@@ -207,7 +209,8 @@ class OneCommand(CliCase):
             result = subprocess.run([harness.MINIDB_CLI, *words, "PING"], capture_output=True,
                                     text=True, timeout=60, check=False)
             self.assertEqual(result.stdout.strip().strip('"'), "PONG", words)
-        self.check(["GET", "7"], "\n")  # a command, not a host with a port
+        # These words are a command, and not a host with a port.
+        self.check(["GET", "7"], "\n")
 
     def test_usage(self):
         for words in (["--nosuch"], ["-p", "x"], ["-p"], ["-r", "0", "PING"]):
@@ -369,7 +372,8 @@ class Faults(CliCase):
             terminal.type("SET k v\n", r"QUEUED.*\d> ")
             self.assertEqual(self.run_cli("FAULT", "DELAY", "5", "FOR", "1h").stdout, "OK\n")
             terminal.type("SET k w\n", r"QUEUED.* \(1 fault\)> ")
-            terminal.type("EXEC\n", r"OK.*OK.* \(1 fault\)> ")     # asking did not disturb it
+            # The prompt's query for faults has not disturbed the transaction.
+            terminal.type("EXEC\n", r"OK.*OK.* \(1 fault\)> ")
             terminal.type("FAULT CLOCK 5 FOR 1h\n", r"OK.* \(2 faults\)> ")
             terminal.type("FAULT CLEAR\n", r"2\r\n.*\d> ")
 
@@ -392,12 +396,14 @@ class Shell(CliCase):
         with self.terminal() as terminal:
             terminal.type("SET k 'a b'\n", r"\nOK\r\n")
             terminal.type("GET k\n", r'\n"a b"\r\n')
-            terminal.type("\x1b[A\x1b[A\n", r"\nOK\r\n")      # up, up: SET again
+            # Pressing the up key twice recalls the SET.
+            terminal.type("\x1b[A\x1b[A\n", r"\nOK\r\n")
             terminal.type("FROB\n", r"\(error\) ERR unknown command")
             terminal.type('GET "k\n', "unbalanced quotes")
             terminal.type("\n\n", "> .*> ")
             self.assertEqual(terminal.end("\x04"), 0)
-        with self.terminal() as terminal:                      # kept for the next time
+        # The history is kept for the next session.
+        with self.terminal() as terminal:
             terminal.type("\x1b[A\x1b[A\x1b[A\n", r'\n"a b"\r\n')
 
     def test_ctrl_c(self):
@@ -420,11 +426,12 @@ class Shell(CliCase):
             terminal.type("GET k\n", r"\(nil\).*> ")
 
     def test_ctrl_d_while_a_command_runs(self):
-        """It is passed over; the next one ends the shell."""
+        """Ctrl-D is ignored while a command runs, and the next one ends the shell."""
         with self.terminal() as terminal:
             with self.server_stopped():
                 terminal.type("PING\n", r"\n")
-                terminal.type("\x04DBSIZE", "DBSIZE", at_prompt=False)    # the terminal's echo
+                # Only the terminal's echo appears.
+                terminal.type("\x04DBSIZE", "DBSIZE", at_prompt=False)
             terminal.type("\n", r"PONG.*\(integer\) 0")
             self.assertEqual(terminal.end("\x04"), 0)
 
@@ -499,7 +506,7 @@ class Shell(CliCase):
 
 
 class HostileServer(harness.TestCase):
-    """Whatever a server answers, the client ends with an error and not otherwise."""
+    """Whatever a server answers, the client ends with an error and does not crash."""
 
     def answer(self, *pieces, command=("GET", "k")):
         listener = socket.create_server(("127.0.0.1", 0))

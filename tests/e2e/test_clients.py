@@ -16,7 +16,6 @@ import struct
 import subprocess
 import tempfile
 import termios
-import unittest
 
 import redis
 
@@ -84,8 +83,8 @@ class Clients(ClientsCase):
         self.assertEqual(client.dbsize(), 0)
 
     def test_redis_benchmark(self):
-        """Every test of its -t list that needs only strings, its ways to run, commands of one's
-        own.  An error reply ends it with status 1."""
+        """Runs the tests of redis-benchmark that need only strings, its modes, and custom commands.
+        An error reply would end it with status 1."""
         own = ["SETRANGE", "key:__rand_int__", "3", "__rand_int__"]
         for words in (["-t", "ping_inline,ping_mbulk,set,get,incr,mset", "-P", "10"],
                       ["-t", "set,get", "-P", "16", "-c", "100", "--threads", "2", "-r", "1000"],
@@ -155,8 +154,7 @@ class RedisCli(ClientsCase):
         self.assertRegex(self.cli("--memkeys"), 'Biggest string found .*"long"')
 
     def test_shell(self):
-        """On a terminal it parses all of COMMAND DOCS before the first prompt, for hints and help.
-        """
+        """On a terminal, redis-cli parses all of COMMAND DOCS before its first prompt."""
         pid, terminal = pty.fork()
         if pid == 0:
             fcntl.ioctl(0, termios.TIOCSWINSZ, struct.pack("HHHH", 40, 120, 0, 0))
@@ -176,7 +174,7 @@ class RedisCli(ClientsCase):
         self.assertEqual(os.waitstatus_to_exitcode(status), 0)
 
     def read_until(self, terminal, pattern):
-        """Reads until the pattern has come; None: until the other side has ended."""
+        """Reads until the pattern appears.  With None it reads until the other side has ended."""
         text = ""
         while pattern is None or not re.search(pattern, text):
             ready = select.select([terminal], [], [], 20)[0]

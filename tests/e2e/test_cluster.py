@@ -19,7 +19,7 @@ KILLS = int(os.environ.get("KILLS", "3"))
 
 
 class Judge(unittest.TestCase):
-    """The judge itself, against all orders of small histories."""
+    """Compares the linearizability checker with a search through all orders of small histories."""
 
     @staticmethod
     def brute_force(history):
@@ -64,7 +64,7 @@ class Judge(unittest.TestCase):
 
 
 class OneDatabase(harness.TestCase):
-    """What needs no faults: one cluster for all of it."""
+    """These tests need no faults, and share one cluster."""
 
     is_sharded = False
 
@@ -249,7 +249,8 @@ class Readindex(harness.TestCase):
                             if not isinstance(now, cluster.Error):
                                 self.assertEqual(now, str(i), word)
                             last[word] = i
-            self.assertLess(failed, 600)    # of 1800; none but when a partition's leader changes
+            # Of the 1800 requests, some fail only when a partition's leader changes.
+            self.assertLess(failed, 600)
 
 
 class ReadindexOfSeveralGroups(Readindex):
@@ -294,7 +295,8 @@ class Faults(harness.TestCase):
                 for i in range(45):
                     moved += not isinstance(nodes[i % 3].command("FAILOVER"), cluster.Error)
                     time.sleep(0.15)
-                self.assertGreater(moved, 10)   # a node that leads nothing says so
+                # Not every attempt counts, because a node that leads nothing refuses it.
+                self.assertGreater(moved, 10)
             load = self.run_load(nodes, 8, moves, clients=16, pause_s=0)
             self.assertEqual(load.errors, {})
 
@@ -330,7 +332,8 @@ class Faults(harness.TestCase):
             self.run_load(nodes, 6, stops)
 
     def test_no_old_read_of_a_node_with_a_longer_election_timeout(self):
-        """Its leases must be as short as the promises of the others."""
+        """A node's leases must not outlast the promises of nodes with a shorter election
+        timeout."""
         keys = [f"slow:{i}" for i in range(40)]
         with cluster.Quick(3) as nodes:
             slow = nodes[0]
@@ -393,8 +396,9 @@ class Faults(harness.TestCase):
             deadline = time.monotonic() + 60
             size = 0
             while size != 20000 and time.monotonic() < deadline:
+                # At ANY, the node counts the keys of its own replicas.
                 size = nodes[2].json({"type": "CLIENT", "command": "DBSIZE",
-                                      "consistency": "ANY"})["data"]   # of its own replicas
+                                      "consistency": "ANY"})["data"]
                 time.sleep(0.1)
             self.assertEqual(size, 20000)
 

@@ -9,21 +9,21 @@ import errno
 import glob
 import os
 import random
-import re
 import shutil
 import signal
 import subprocess
 import tempfile
 import time
-import unittest
 
 import harness
 import wire
 
 KILLS = 10
-LOG_START = 8192                # records begin behind a segment's two headers
+# Records begin at this offset, behind a segment's two headers.
+LOG_START = 8192
 WATERMARKS = (4608, 5120)
-MARK = 3                        # a type of record
+# This is the record type of a mark.
+MARK = 3
 WAIT_S = 30
 
 
@@ -38,7 +38,7 @@ class DurabilityCase(harness.TestCase):
         self.addCleanup(shutil.rmtree, self.directory, ignore_errors=True)
 
     def server(self, *options):
-        """A server on this test's directory; what is left of it ends with the test."""
+        """Returns a server on this test's directory, which is stopped when the test ends."""
         server = harness.Server(*options, directory=self.directory)
         self.addCleanup(server.__exit__)
         return server
@@ -190,7 +190,7 @@ class DamageCase(DurabilityCase):
         self.assertEqual(set(replies), {b"OK"})
 
     def read(self, server, count=None):
-        """(keys with their value, keys missing, keys refused)"""
+        """Reads all keys, and returns three sets: the intact, the missing and the refused ones."""
         with wire.Client(server.port) as client:
             replies = client.pipeline([("GET", f"key:{i}") for i in range(count or self.keys)])
         good, missing, refused = set(), set(), set()
@@ -230,14 +230,15 @@ class DamageCase(DurabilityCase):
 
     @staticmethod
     def ends_with_a_mark(log):
-        """Of a short log."""
+        """Returns whether the last record of a log is a mark.  The log has to be short."""
         with open(log, "rb") as file:
             records = file.read(1 << 18)
         return records[records.rindex(b"AMB1") - 16] == MARK
 
     @staticmethod
     def forget_watermarks(log):
-        """Makes the file what it is in its first second, and what older versions wrote."""
+        """Erases a log's watermarks.  It then looks as in its first second, or as older versions
+        wrote it."""
         with open(log, "r+b") as file:
             file.seek(WATERMARKS[0])
             file.write(bytes(2 * 512))
@@ -251,7 +252,7 @@ class Damage(DamageCase):
         self.fill(server, 1000, 2000)
         server.kill()
         log = self.data("aof-*.log")[-1]
-        # Not among the newest 500: later records show that this one had been synced.
+        # The record is not among the newest 500, so later records show that it had been synced.
         self.flip(log, self.offset_of(log, b"value:1200"))
 
         server.start()
@@ -266,11 +267,13 @@ class Damage(DamageCase):
             self.assertRegex(str(client.call("SET", "key:1200", "x")), "^-CLUSTERDOWN")
             self.assertEqual(client.call("SET", f"key:{min(good)}", f"value:{min(good)}"), b"OK")
             self.assertEqual(client.call("SMEMBERS", f"{{key:{min(good)}}}set"), [])
-            for words in (("FLUSHALL",), ("FLUSHDB",), ("SWAPDB", 0, 1),    # they name no key of it
+            # These commands name no key of the damaged partition, and are refused all the same.
+            for words in (("FLUSHALL",), ("FLUSHDB",), ("SWAPDB", 0, 1),
                           ("SORT", f"{{key:{min(good)}}}set", "GET", "key:*")):
                 self.assertRegex(str(client.call(*words)), "^-CLUSTERDOWN")
         server.kill()
-        server.start()                           # still known after another start
+        # The damage is still known after a restart.
+        server.start()
         self.assertEqual(self.read(server)[2], refused)
         server.stop()
 
@@ -293,7 +296,8 @@ class Damage(DamageCase):
         os.unlink(logs[-1])
         check = [harness.MINIDB, "--check", os.path.join(self.directory, "data")]
         self.assertEqual(subprocess.run(check, capture_output=True, check=False).returncode, 3)
-        for number in range(3):                  # still known after other starts
+        # The damage is still known after further restarts.
+        for number in range(3):
             server.start()
             self.assertIn("newest file is missing" if number == 0 else "log_damaged",
                           last_line(server, "log_damaged"))
@@ -315,7 +319,8 @@ class Damage(DamageCase):
 
     def test_missing_oldest_segment(self):
         """No later record of its partition shows the gap."""
-        for key in ("first", "second"):          # each start begins a segment
+        # Each start begins a segment.
+        for key in ("first", "second"):
             server = self.server().start()
             self.assertEqual(server.command("SET", key, "v"), b"OK")
             self.assertEqual(server.stop(), 0)
@@ -366,7 +371,8 @@ class Damage(DamageCase):
         self.assertEqual(len(self.read(server)[0]), self.keys)
 
     def test_every_place_in_the_log(self):
-        """Wherever one bit goes bad, nothing wrong is ever served, and never silently less."""
+        """Wherever a bit of the log flips, no wrong value is served, and no key goes missing
+        silently."""
         server = self.server(*self.options).start()
         self.fill(server, 0, 300)
         log = self.data("aof-*.log")[-1]
@@ -407,13 +413,15 @@ class Damage(DamageCase):
         self.assertEqual(len(self.read(server)[0]), self.keys)
 
     def test_partition_with_no_good_file(self):
-        """Its snapshots are bad and the log they replaced is gone: every later start knows."""
+        """A partition's snapshots are damaged and the log before them is gone.  Every later start
+        has to notice that."""
         server = self.server(*self.options, "--aof-segment-size", "64kb").start()
         self.fill(server, 0, self.keys)
         for _ in range(2):
             self.assertEqual(server.command("SAVE"), b"OK")
         server.stop()
-        server.start()                           # a log file of its own, with nothing in it
+        # This start begins a new, empty segment.
+        server.start()
         server.stop()
         for path in self.data("aof-*.log")[:-1]:
             os.unlink(path)
@@ -430,7 +438,8 @@ class Damage(DamageCase):
         self.assertEqual(seen, seen[:1] * 3)
         server = self.server(*self.options, "--recover", "salvage").start()
         self.assertEqual(self.read(server), (good, refused, set()))
-        self.assertEqual(server.command("SAVE"), b"OK")     # as the manual says: files were deleted
+        # The manual demands a SAVE after files have been deleted.
+        self.assertEqual(server.command("SAVE"), b"OK")
         server.kill()
         server = self.server(*self.options).start()
         self.assertEqual(self.read(server), (good, refused, set()))
@@ -447,7 +456,8 @@ class Damage(DamageCase):
                 self.fill(server, 0, 500)
                 server.kill()
                 log = self.data("aof-*.log")[-1]
-                # Without the watermark and the mark that it has if a second did pass.
+                # If a second has passed, the log has a watermark and a mark, which a torn tail
+                # would lack.
                 self.forget_watermarks(log)
                 os.truncate(log, self.offset_of(log, b"value:499") + len(b"value:499") - cut)
                 server.start()
@@ -458,14 +468,15 @@ class Damage(DamageCase):
                 self.assertIn(len(missing), range(1, 10))
                 self.fill(server, 0, 500)
                 server.kill()
-                server.start()                   # written behind the cut, and nothing else
+                # The new writes follow directly on the cut.
+                server.start()
                 self.assertEqual(len(self.read(server, 500)[0]), 500)
                 server.kill()
 
 
 class MissingEnd(DamageCase):
-    """What a disk, a file system or a copy may do to a log: its end is gone.  That is no torn tail:
-    it held what had been acknowledged."""
+    """A disk, a file system or a copy has lost the end of a log.  Unlike a torn tail, that end held
+    acknowledged writes."""
 
     def check_directory(self):
         check = [harness.MINIDB, "--check", os.path.join(self.directory, "data")]
@@ -502,7 +513,8 @@ class MissingEnd(DamageCase):
         self.assertGreater(len(missing), 0)
         self.fill(server, len(good), self.keys)
         server.kill()
-        server = self.server(*options).start()   # that was said once and for all
+        # The loss was accepted once, and later starts need no such option.
+        server = self.server(*options).start()
         self.assertEqual(len(self.read(server)[0]), self.keys)
         self.assertEqual(server.stop(), 0)
 
@@ -591,7 +603,7 @@ class FullDisk(DurabilityCase):
         raise AssertionError("the disk never filled")
 
     def write_patiently(self, client, keys):
-        """Space comes back a segment at a time, and in between writes are refused."""
+        """Retries each write until it succeeds, because space is released a segment at a time."""
         for key in keys:
             harness.await_true(f"room for {key}",
                                lambda key=key: client.call("SET", key, self.value) == b"OK")
@@ -636,7 +648,7 @@ class FullDisk(DurabilityCase):
             self.check(client, count)
 
     def test_deleting_leads_out_of_a_full_disk(self):
-        """Nothing else gives the disk its space back."""
+        """Deletes are accepted on a full disk, because nothing else frees space."""
         server = self.server("--aof-segment-size", "1mb").start()
         with wire.Client(server.port, 20) as client:
             self.assertEqual(client.call("SET", "brief", "v", "EX", 5), b"OK")
@@ -668,10 +680,11 @@ class FullDisk(DurabilityCase):
     def test_what_was_overwritten_does_not_fill_it(self):
         server = self.server("--aof-segment-size", "256kb").start()
         with wire.Client(server.port, 20) as client:
-            self.write_patiently(client, ["one key"] * 600)     # more than the disk has
+            # In sum, these writes are larger than the disk.
+            self.write_patiently(client, ["one key"] * 600)
 
     def test_trimming_leads_out_of_a_full_disk(self):
-        """No key goes."""
+        """Trimming a list frees space on a full disk, although no key is deleted."""
         server = self.server("--aof-segment-size", "256kb").start()
         with wire.Client(server.port, 20) as client:
             harness.await_true("a full disk", lambda: isinstance(
@@ -692,7 +705,7 @@ class FullDisk(DurabilityCase):
                 self.check(client, count)
 
     def fill(self):
-        """Leaves not one free block."""
+        """Fills the disk to its last block."""
         with open(self.ballast, "ab", buffering=0) as file:
             for size in (1 << 20, 4096):
                 try:

@@ -38,7 +38,7 @@ class Elastic(harness.TestCase):
             wrong = shares.items_trouble(nodes, ITEMS)
             self.assertIsNone(wrong, wrong)
             self.assertGreater(load.operations(), 1000)
-            # A node that ends ends its connections: once for each client that talks to it.
+            # A drained node closes its connections as it ends, so each of its clients loses one.
             self.assertLessEqual(set(load.errors), {"LOST"}, load.errors)
             self.assertLessEqual(set(load.lost), {node.number for node in leaving}, load.lost)
             self.assertLessEqual(max(load.lost.values(), default=0), CLIENTS)

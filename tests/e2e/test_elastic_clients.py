@@ -18,7 +18,8 @@ import harness
 import shares
 from test_slot_port import NODE, SESSIONS, PyWorker, run
 
-SECONDS = 20          # of the workers: longer than the changes take
+# The workers run this long, which is longer than the changes take.
+SECONDS = 20
 ITEMS = 2000
 
 
@@ -30,7 +31,7 @@ class Clients(harness.TestCase):
         shares.add_items(self.nodes[0], ITEMS)
 
     def change(self):
-        """Three, five, three: n2 and n5 leave."""
+        """Grows the cluster from three nodes to five, and then drains n2 and n5."""
         time.sleep(1)
         for at in (3, 4):
             self.nodes[at].start()
@@ -49,7 +50,8 @@ class Clients(harness.TestCase):
 
     def test_ioredis_node_redis_and_redis_py(self):
         self.begin()
-        logging.disable()       # it prints every MOVED
+        # redis-py would log every MOVED.
+        logging.disable()
         processes = {kind: self.enterContext(subprocess.Popen(
             ["node", os.path.join(SESSIONS, "node_cluster.mjs"), NODE, kind, str(SECONDS),
              *self.ports], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True))
@@ -73,7 +75,8 @@ class Clients(harness.TestCase):
         self.check_rows([(w.key, w.acknowledged, w.sent, w.total) for w in workers])
 
     def test_redis_cli(self):
-        """It follows MOVED to nodes it was never told of; a new one for every few commands."""
+        """redis-cli follows MOVED to nodes that it was never told of.  It is restarted every few
+        commands."""
         self.begin()
         stopped, answers = threading.Event(), []
 
@@ -97,10 +100,9 @@ class Clients(harness.TestCase):
         self.assertEqual([answer for answer in answers if answer is not True], [])
 
     def test_redis_benchmark(self):
-        """It ends by itself when slots go to a node that it was not told of at its start ("could
-        not find node with ID"), and when a node ends; so what counts is that one begun anew runs.
-        It refuses a cluster with one master.
-        """
+        """A fresh redis-benchmark works after every change.  A running one exits when slots go to a
+        node that it did not know at its start ("could not find node with ID"), or when a node ends.
+        The cluster is sharded, because redis-benchmark refuses one with a single master."""
         self.begin(is_sharded=True)
         stopped, troubles, runs = threading.Event(), [], []
 

@@ -11,7 +11,8 @@ import time
 import cluster
 import harness
 
-DEAD_WITHIN_S = 20      # a node that is short of processor time probes up to nine times as slowly
+# The limit is generous, because a node that is short of CPU time probes up to nine times as slowly.
+DEAD_WITHIN_S = 20
 
 
 def states(node):
@@ -42,7 +43,8 @@ class Gossip(harness.TestCase):
             nodes[2].kill()
             took = self.await_state(others, "n3", "DEAD", DEAD_WITHIN_S)
             print(f"dead everywhere after {took:.2f} s")
-            harness.await_true("a line that n3 is dead",  # the log is written by another thread
+            # Another thread writes the log, so the line may come late.
+            harness.await_true("a line that n3 is dead",
                                lambda: "event=node_dead node=n3" in nodes[0].log())
             nodes[2].start()
             self.await_state(nodes.nodes, "n3", "ALIVE", 30)
@@ -60,7 +62,8 @@ class Gossip(harness.TestCase):
             self.assertEqual(nodes[1].stop(), 0)
             others = [nodes[0], nodes[2]]
             self.await_state(others, "n2", "LEFT", DEAD_WITHIN_S)
-            time.sleep(3)  # and does not become DEAD: there is nothing to poll for
+            # The node must not become DEAD later, which only waiting can show.
+            time.sleep(3)
             self.assertEqual({states(node)["n2"] for node in others}, {"LEFT"})
             self.assertNotIn("event=node_dead node=n2", nodes[0].log())
             nodes[1].start()
@@ -89,12 +92,13 @@ class Gossip(harness.TestCase):
             while int(info(nodes[0])["gossip_dropped_key"]) < 10 and time.monotonic() < deadline:
                 time.sleep(0.05)
             self.assertEqual(info(nodes[0])["gossip_dropped_key"], "10")
-            # A step that comes late costs health, and an answer that comes late is suspicious.
+            # On a busy machine, a late step lowers the health and a late reply raises a suspicion.
             cluster.await_true("all is well", lambda: info(nodes[0])["gossip_health"] == "0" and
                                set(states(nodes[0]).values()) == {"ALIVE"})
             harness.await_true("a line about them",
                                lambda: "event=gossip_dropped" in nodes[0].log())
-            self.assertEqual(nodes[0].log().count("event=gossip_dropped"), 1)  # not a line for each
+            # The dropped messages share one line of the log.
+            self.assertEqual(nodes[0].log().count("event=gossip_dropped"), 1)
 
 
 if __name__ == "__main__":

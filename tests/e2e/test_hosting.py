@@ -16,7 +16,7 @@ WITHIN_S = 90
 
 
 def members(node):
-    """What a node says of all: id -> (partitions held, partitions led)."""
+    """Returns this node's rows of NODES by id."""
     answer = node.json({"type": "CLUSTER", "command": "NODES"})["data"]
     return {one["id"]: one for one in answer}
 
@@ -26,7 +26,7 @@ def shards(node):
 
 
 def groups_with_files(node):
-    """Partitions of which the data directory holds a snapshot."""
+    """Returns the partitions of which the node's data directory holds a snapshot."""
     found = (re.match(r"snap-(\d+)-", name) for name in os.listdir(node.directory))
     return {int(match.group(1)) for match in found if match}
 
@@ -62,7 +62,7 @@ class Shares(unittest.TestCase):
 
     @classmethod
     def wait_shared(cls):
-        """Until each node says that all nodes hold their share, and nothing but that."""
+        """Waits until every node reports that all nodes hold their share, and no more."""
         def is_shared():
             for node in cls.nodes:
                 found = members(node)
@@ -91,6 +91,7 @@ class Shares(unittest.TestCase):
     def test_3_all_nodes_say_the_same_of_every_partition(self):
         for node in self.nodes:
             self.assertNotIn("", {one["version"] for one in members(node).values()})
+
         def agree():
             views = []
             for node in self.nodes:
@@ -129,17 +130,17 @@ class Shares(unittest.TestCase):
         self.test_2_every_node_answers_for_every_key()
 
     def test_6_the_fourth_goes_again(self):
-        """Its share goes back to those who had dropped it."""
-        position_gone = self.nodes[3]
+        """The share of a drained node returns to the nodes that had dropped it."""
+        leaving = self.nodes[3]
         cluster.await_true("the meta group's leader lets n4 go", lambda: any(
             node.command("CLUSTER", "DRAIN", "n4") == "OK" for node in self.nodes.nodes[:3]))
-        time_is_up = lambda: all(
-            {name: one["partitions_held"] for name, one in members(node).items()}
-            == {"n1": 256, "n2": 256, "n3": 256} for node in self.nodes.nodes[:3]) or \
-            [{name: one["partitions_held"] for name, one in members(node).items()}
-             for node in self.nodes.nodes[:3]]
-        cluster.await_true("three nodes hold everything again", time_is_up, WITHIN_S)
-        position_gone.kill()
+
+        def three_hold_all():
+            views = [{name: one["partitions_held"] for name, one in members(node).items()}
+                     for node in self.nodes.nodes[:3]]
+            return all(view == {"n1": 256, "n2": 256, "n3": 256} for view in views) or views
+        cluster.await_true("three nodes hold everything again", three_hold_all, WITHIN_S)
+        leaving.kill()
         for node in self.nodes.nodes[:3]:
             with cluster.Connection(node) as connection:
                 for i in range(KEYS):

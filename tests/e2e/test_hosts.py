@@ -21,12 +21,13 @@ ELECTION_TIMEOUT_S = 0.25
 GOES_ON_MUST_S = 4 * ELECTION_TIMEOUT_S
 WITHIN_S = 30
 REQUEST_TIMEOUT_MS = 1500
-CUT_S = 3.0           # longer than it takes to call somebody dead
+# A cut lasts longer than it takes to declare a node dead.
+CUT_S = 3.0
 KEY = "asked"
 
 
 def members(node):
-    """NODES as this node sees it, by id."""
+    """Returns this node's rows of NODES by id."""
     return {one["id"]: one for one in node.json({"type": "CLUSTER", "command": "NODES"})["data"]}
 
 
@@ -66,7 +67,7 @@ class Hosts(harness.TestCase):
         self.nodes.wait_settled()
 
     def write(self, node):
-        """One write of its own value; True when it was acknowledged."""
+        """Writes the next value, notes it if it is acknowledged, and returns the reply."""
         self.value += 1
         answer = node.command("SET", KEY, self.value)
         if answer == "OK":
@@ -79,7 +80,7 @@ class Hosts(harness.TestCase):
         return leader, [node for node in self.nodes.nodes if node is not leader]
 
     def goes_on(self, others):
-        """Seconds until one of them acknowledges a write."""
+        """Returns the seconds until one of the nodes acknowledges a write."""
         begin = time.monotonic()
         with cluster.Connection(others[0]) as first, cluster.Connection(others[1]) as second:
             while time.monotonic() < begin + WITHIN_S:
@@ -91,14 +92,15 @@ class Hosts(harness.TestCase):
         raise AssertionError(f"nothing is acknowledged {WITHIN_S} s after the cut")
 
     def refuses(self, node):
-        """It neither acknowledges a write nor answers a read."""
+        """Asserts that the node neither acknowledges a write nor answers a read."""
         for words in ("SET", KEY, "refused"), ("GET", KEY):
             answer = node.command(*words)
             self.assertIsInstance(answer, cluster.Error, words)
             self.assertRegex(answer, "^(NOQUORUM|UNKNOWN)")
 
     def is_alive(self, node, name):
-        """Who answers late is suspected for a moment, and refutes it."""
+        """Asserts that `node` sees `name` alive.  A late reply may make it a suspect for a
+        moment."""
         def is_cleared():
             state = states(node)[name]
             self.assertIn(state, ("ALIVE", "SUSPECT"))
@@ -117,7 +119,8 @@ class Hosts(harness.TestCase):
             cluster.await_true("replicas converge", lambda n=node: n.json(ask)["data"] == expected)
 
     def under_load(self, story):
-        """Tells the story once or ROUNDS times; what the clients saw must be linearizable."""
+        """Runs the scenario under load, once or ROUNDS times.  The histories must be
+        linearizable."""
         self.assertEqual(cluster.ask_until_node(self.nodes[0], "FLUSHALL"), "OK")
         load = cluster.Load(self.nodes, clients=6, counters=2, stay=50, timeout_s=5,
                             name=f"{self.id().rpartition('.')[2]}.")
@@ -137,8 +140,8 @@ class Hosts(harness.TestCase):
                 self.assertLessEqual(statistics.median(times), GOES_ON_MUST_S, times)
 
     def cut_leader(self, *cuts, alive=False):
-        """cuts: of "out" (nothing from the leader), "in" (nothing to it), each with a protocol or
-        None."""
+        """Cuts the leader off.  Each cut has a direction, "out" from the leader or "in" to it, and
+        a protocol or None."""
         leader, others = self.leader_and_others()
         for other in others:
             for direction, protocol in cuts:
@@ -182,7 +185,7 @@ class Hosts(harness.TestCase):
         self.under_load(story)
 
     def test_a_replica_that_stands_still_is_named(self):
-        """It is ALIVE to gossip, and gets nothing."""
+        """A replica without TCP receives no entries, although gossip sees it ALIVE."""
         one, two, lame = self.nodes.nodes
         for other in (one, two):
             self.nodes.cut(other, lame, "tcp")
@@ -216,7 +219,7 @@ class Hosts(harness.TestCase):
 
 
 class Guards(harness.TestCase):
-    """A node that listens beyond 127.0.0.1, in this test's own network."""
+    """These tests start a node that listens beyond 127.0.0.1, in the test's own network."""
 
     def server(self, users, *options):
         hosts.ip("link", "set", "lo", "up")

@@ -22,11 +22,12 @@ import harness
 
 SCAN_JS = os.path.join(harness.ROOT, "tests", "e2e", "clients", "node_scan.mjs")
 NODE = os.path.join(harness.ROOT, "build", "node")
-SECONDS = float(os.environ.get("SECONDS", "5"))   # of each scan under faults
+# Each test of scans under faults runs this long.
+SECONDS = float(os.environ.get("SECONDS", "5"))
 
 
 def scan_all(nodes, *options, rng=random):
-    """Every key of a scan whose calls each go to a random node; and how many calls it took."""
+    """Scans with a random node for each call, and returns the keys and the number of calls."""
     cursor, found, calls = "0", [], 0
     while calls == 0 or cursor != "0":
         cursor, keys = rng.choice(nodes).command("SCAN", cursor, *options)
@@ -36,8 +37,8 @@ def scan_all(nodes, *options, rng=random):
 
 
 def await_held(node, count):
-    """Until the node's own replicas have so many keys.  DBSIZE at ANY would not tell: where a
-    replica is known to be behind, its leader answers."""
+    """Waits until the node's own replicas hold `count` keys.  DBSIZE at ANY would not show that,
+    because the leader answers for a replica that is known to be behind."""
     def held():
         return int(re.findall(r"keys_held:(\d+)", node.command("INFO", "partitions"))[0])
     harness.await_true(f"n{node.number} holds {count} keys", lambda: held() == count)
@@ -60,7 +61,8 @@ class WholeCluster(harness.TestCase):
         cls.cluster.__exit__()
 
     def setUp(self):
-        """Empty everywhere: how many partitions a SCAN asks depends on what a node holds."""
+        """Empties every node, because the number of partitions that a SCAN asks depends on what its
+        node holds."""
         self.assertEqual(self.nodes[0].command("FLUSHALL"), "OK")
         for node in self.nodes:
             await_held(node, 0)
@@ -77,7 +79,7 @@ class WholeCluster(harness.TestCase):
         return set(names)
 
     def check_keys(self, found, names):
-        """Every key, and each once."""
+        """Asserts that every key was found exactly once."""
         self.assertEqual(len(found), len(set(found)))
         self.assertTrue(set(found) == names, sorted(set(found) ^ names)[:10])
 
@@ -121,7 +123,7 @@ class WholeCluster(harness.TestCase):
             self.assertGreater(sum(sizes) / len(sizes), count / 3)
 
     def test_what_was_written_before_is_seen(self):
-        """Through any node, at once: no replica's view of the past."""
+        """Every node shows a write at once, and never answers from a stale replica."""
         for i in range(200):
             writer, reader = self.nodes[i % 3], self.nodes[(i + 1) % 3]
             self.assertEqual(writer.command("SET", f"w:{i}", i), "OK")
@@ -162,7 +164,7 @@ class WholeCluster(harness.TestCase):
             self.assertIn(ask("RANDOMKEY"), names)
 
     def test_any(self):
-        """The node's own replicas, which follow soon."""
+        """At ANY a node answers from its own replicas, which catch up soon."""
         names = self.fill(20)
         for node in self.nodes:
             await_held(node, 20)
@@ -179,6 +181,7 @@ class WholeCluster(harness.TestCase):
 
     def test_each_call_is_counted_once(self):
         node = self.nodes[0]
+
         def calls(name):
             lines = node.command("INFO", "commandstats").split("\r\n")
             counts = [line for line in lines if line.startswith(f"cmdstat_{name}:")]
@@ -292,7 +295,7 @@ class Faults(harness.TestCase):
         self.cluster.__exit__()
 
     def churn(self, stopped, rng):
-        """Writes and deletes others, so that partitions grow and shrink."""
+        """Writes and deletes other keys than those expected, so that partitions grow and shrink."""
         while not stopped.is_set():
             try:
                 node = rng.choice(self.nodes)
@@ -302,7 +305,7 @@ class Faults(harness.TestCase):
                 time.sleep(0.01)
 
     def scan(self, stopped, rng, results):
-        """One scan after another; a call that fails is asked again, of another node."""
+        """Runs one scan after another.  A call that fails is repeated at a random node."""
         while not stopped.is_set():
             cursor, found, errors, calls = "0", [], 0, 0
             count = rng.choice((5, 50, 500))

@@ -11,7 +11,6 @@ import subprocess
 import tempfile
 import threading
 import time
-import unittest
 
 import harness
 import wire
@@ -28,8 +27,8 @@ def rss_bytes(server):
     raise AssertionError("no VmRSS")
 
 
-def descriptors_raise():
-    """As many descriptors for this process and its servers as the system allows."""
+def raise_descriptor_limit():
+    """Raises the limit of open files for this process and its servers, and returns it."""
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     for wanted in (max(hard, 25000), hard):
         try:
@@ -61,7 +60,8 @@ class LimitCase(harness.TestCase):
         self.assertEqual(self.server.command("ECHO", text), text.encode())
 
     def answering(self, clients):
-        """Those of the clients whose PING is answered; the others read an error or the end."""
+        """Returns the clients whose PING is answered.  The others get an error or are
+        disconnected."""
         good = []
         for client in clients:
             try:
@@ -74,7 +74,7 @@ class LimitCase(harness.TestCase):
 
 class Connections(LimitCase):
     def test_idle_connections(self):
-        count = min(10000, descriptors_raise() - 500)
+        count = min(10000, raise_descriptor_limit() - 500)
         self.server.options += ["--maxclients", "12000"]
         server = self.start()
         before = rss_bytes(server)
@@ -82,7 +82,8 @@ class Connections(LimitCase):
         self.addCleanup(close_all, sockets)
         for _ in range(count):
             sockets.append(socket.create_connection(("127.0.0.1", server.port), WAIT_S))
-        sockets[-1].sendall(wire.encode("PING"))         # the last one has been accepted
+        # The reply shows that the last connection has been accepted.
+        sockets[-1].sendall(wire.encode("PING"))
         self.assertEqual(sockets[-1].recv(100), b"+PONG\r\n")
         grown = rss_bytes(server) - before
         if IS_RELEASE:
@@ -94,7 +95,7 @@ class Connections(LimitCase):
             one.sendall(wire.encode("GET", "k7"))
         for one in sockets[::100]:
             self.assertEqual(one.recv(100), b"$1\r\n7\r\n")
-        # Used once, idle again: the buffers have gone back.
+        # A connection that is idle again has released its buffers.
         for one in sockets:
             one.sendall(wire.encode("GET", "k7"))
         for one in sockets:
@@ -112,10 +113,12 @@ class Connections(LimitCase):
         served = self.answering(more)
         self.assertGreater(len(served), 50)
         self.assertLess(len(served), 256)
-        self.assertEqual(len(self.answering(first)), 50)      # those that were there go on
+        # The earlier connections are still served.
+        self.assertEqual(len(self.answering(first)), 50)
         with first[0] as client:
             self.assertEqual(client.call("SET", "k", "v"), b"OK")
-            self.assertEqual(client.call("SAVE"), b"OK")      # there are descriptors for files
+            # Some descriptors are left for files.
+            self.assertEqual(client.call("SAVE"), b"OK")
         close_all(first[1:] + more)
         self.eventually_serves(100)
 
@@ -151,9 +154,11 @@ class Connections(LimitCase):
         for i in range(2000):
             one = socket.create_connection(("127.0.0.1", server.port), WAIT_S)
             if i % 3 == 1:
-                one.sendall(b"*2\r\n$3\r\nGET\r\n$100\r\nha")  # gone in the middle of a request
+                # This client leaves in the middle of a request.
+                one.sendall(b"*2\r\n$3\r\nGET\r\n$100\r\nha")
             elif i % 3 == 2:
-                one.sendall(wire.encode("SET", f"k{i}", "v") * 3)  # gone before the replies
+                # This client leaves before its replies.
+                one.sendall(wire.encode("SET", f"k{i}", "v") * 3)
             one.close()
         self.assert_serves()
         self.eventually_one_client()
@@ -233,13 +238,15 @@ class HostileBytes(LimitCase):
         self.start()
 
     def talk(self, *pieces):
-        """Everything the server answers until it closes; it has to close."""
+        """Sends the pieces, and returns all that the server answers before it closes the
+        connection."""
         with wire.Client(self.server.port, 20) as client:
             try:
                 for piece in pieces:
                     client.send(piece)
             except OSError:
-                pass                                          # closed already: fine
+                # The server may have closed the connection already.
+                pass
             return client.rest()
 
     def test_lengths(self):

@@ -13,7 +13,7 @@ from shares import at_any
 
 
 def members(node):
-    """NODES as this node sees it, by id."""
+    """Returns this node's rows of NODES by id."""
     return {m["id"]: m for m in node.json({"type": "CLUSTER", "command": "NODES"})["data"]}
 
 
@@ -25,13 +25,13 @@ def kill_for_all_to_see(nodes, victim):
 
 
 def replicas(node):
-    """For each partition, who holds it."""
+    """Returns the ids of each partition's replicas."""
     shards = node.json({"type": "CLUSTER", "command": "SHARDS"})["data"]
     return [{r["id"] for r in shard["replicas"]} for shard in shards]
 
 
 def voters(node):
-    """For each partition, who votes."""
+    """Returns the ids of each partition's voters."""
     shards = node.json({"type": "CLUSTER", "command": "SHARDS"})["data"]
     return [{r["id"] for r in shard["replicas"] if r["role"] != "learner"} for shard in shards]
 
@@ -40,8 +40,8 @@ def leads(node, name):
     return members(node)[name]["partitions_led"]
 
 
-class TellingLoad(cluster.Load):
-    """Keeps what was wrong word for word."""
+class LoadWithErrorTexts(cluster.Load):
+    """A load that keeps the full text of each error."""
 
     def __init__(self, *args, **options):
         self.texts = []
@@ -55,7 +55,7 @@ class TellingLoad(cluster.Load):
 class Membership(harness.TestCase):
     def test_a_drained_node_leaves_without_a_failed_request(self):
         with cluster.Cluster(4) as nodes:
-            load = TellingLoad(nodes, seconds=8, clients=6, counters=2)
+            load = LoadWithErrorTexts(nodes, seconds=8, clients=6, counters=2)
             load.start()
             time.sleep(1)
             leaving = nodes[3]
@@ -72,7 +72,7 @@ class Membership(harness.TestCase):
             load.check(self)
             # Its clients' connections end when it does; no request is answered with an error.
             self.assertEqual([text for text in load.texts if "connection lost" not in text], [])
-            # It knows, and says so.
+            # The drained node remembers that it has left, and says so when it is started again.
             leaving.start(wait=False)
             self.assertEqual(leaving.process.wait(30), 1)
             self.assertIn("this node has left its cluster", leaving.log())
@@ -91,7 +91,8 @@ class Membership(harness.TestCase):
                              "ERR that node is not being drained")
             self.assertEqual(at_any(nodes, "CLUSTER", "DRAIN", "n4"), "OK")
             answer = nodes[0].command("CLUSTER", "DRAIN", "n4", "CANCEL")
-            if answer == "OK":  # else it was gone already
+            # Otherwise the node had already left.
+            if answer == "OK":
                 await_true("n4 is back",
                            lambda: members(nodes[0])["n4"]["membership"] == "ACTIVE")
                 await_true("n4 leads again", lambda: leads(nodes[0], "n4") > 0)
@@ -122,7 +123,8 @@ class Membership(harness.TestCase):
                 await_true("n4 is gone", lambda n=node: "n4" not in members(n))
             await_true("three vote", lambda: all(
                 voting == {"n1", "n2", "n3"} for voting in voters(nodes[0])))
-            nodes[2].await_dispensable()    # SHARDS omits n4, which may still be an outgoing voter
+            # SHARDS omits n4, which may still be an outgoing voter.
+            nodes[2].await_dispensable()
             kill_for_all_to_see(nodes, nodes[2])
             self.assertIn("with two nodes left", at_any(nodes, "CLUSTER", "FORGET", "n3"))
 
@@ -137,13 +139,13 @@ class Membership(harness.TestCase):
             self.assertEqual(nodes[3].process.wait(30), 0)
             self.assertIn("this node was removed from its cluster", nodes[3].log())
             self.assertNotIn("n4", members(nodes[0]))
-            # With an empty directory it is another node, and welcome.
+            # With an empty directory it counts as a new node, and may join.
             shutil.rmtree(nodes[3].directory)
             nodes[3].start()
             await_true("n4 leads", lambda: leads(nodes[0], "n4") > 0)
 
     def test_a_wiped_node_takes_its_own_place_again(self):
-        """Of three: nothing is asked of anybody but to start it."""
+        """In a cluster of three, a wiped node only has to be started again."""
         with cluster.Quick(3) as nodes:
             self.assertEqual(nodes[0].command("SET", "k", "v"), "OK")
             nodes[1].await_dispensable()
@@ -158,7 +160,7 @@ class Membership(harness.TestCase):
             self.assertEqual(nodes[2].command("GET", "k"), "w")
 
     def test_the_first_node_lost_its_disk(self):
-        """It has founded the cluster without a seed; now it needs one, as the manual says."""
+        """The founder had no seed, and needs one to rejoin, as the manual says."""
         with cluster.Quick(3) as nodes:
             self.assertEqual(nodes[0].command("SET", "k", "v"), "OK")
             nodes[0].await_dispensable()
@@ -202,7 +204,7 @@ class Membership(harness.TestCase):
             others[2].kill()
             others[2].directory, kept = nodes[2].directory, others[2].directory
             nodes[2].kill()
-            # A member of the one, where the other one's members look for theirs.
+            # A member of one cluster now starts at the address of a member of the other.
             nodes[2].directory = kept
             nodes[2].start(wait=False)
             await_true("it is told", lambda: "belongs to another cluster" in nodes[2].log())
@@ -230,7 +232,8 @@ class Membership(harness.TestCase):
             self.assertRegex(lone.log(), r"(?m)event=begins_anew aside=\S+$")
             self.assertEqual(nodes[0].command("SET", "k", "w"), "OK")
             await_true("n4 serves", lambda: lone.command("GET", "k") == "w")
-            lone.kill()  # and it stays a member, without any seed
+            # After a restart it is still a member, although it has no seed.
+            lone.kill()
             lone.start()
             await_true("n4 serves", lambda: lone.command("GET", "k") == "w")
 
@@ -256,7 +259,8 @@ class Membership(harness.TestCase):
             await_true("three vote", lambda: all(len(v) == 3 for v in voters(nodes[0])))
 
     def test_a_heavier_node_takes_more(self):
-        nodes = cluster.Cluster(3, "--replication-factor", "1", is_steady=False)    # n3 leads more
+        # Leadership never becomes even, because n3 leads more.
+        nodes = cluster.Cluster(3, "--replication-factor", "1", is_steady=False)
         nodes[2].options = ["--weight", "2"]
         with nodes:
             await_true("n3 leads half", lambda: 118 <= leads(nodes[0], "n3") <= 138)

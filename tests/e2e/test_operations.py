@@ -7,7 +7,6 @@ job queues), or as a program that speaks JSON would.
 
 import binascii
 import json
-import os
 import re
 import select
 import subprocess
@@ -22,7 +21,7 @@ NUMBER = r"\d+"
 
 
 def clients_of(client, *words):
-    """CLIENT LIST: a dictionary a line."""
+    """Returns the lines of CLIENT LIST as dictionaries."""
     text = client.call("CLIENT", "LIST", *words).decode()
     assert text == "" or text.endswith("\n"), text
     return [dict(field.split("=", 1) for field in line.split(" ")) for line in text.splitlines()]
@@ -45,7 +44,7 @@ class OperationsCase(harness.TestCase):
         self.assertEqual(reply, b"OK")
 
     def assert_silent(self, client):
-        """No byte comes for a moment: what has been sent is being held."""
+        """Asserts that no reply arrives for a moment, which shows that the request is held."""
         self.assertEqual(select.select([client.socket], [], [], 0.2)[0], [])
 
 
@@ -53,19 +52,19 @@ class OperationsCase(harness.TestCase):
 
 
 class Info(OperationsCase):
-    # What real software reads, with what it must look like to be understood.
+    # Real software reads these fields, and understands only values that match these patterns.
     fields = {
-        # every client library and monitor
+        # Every client library and monitor reads these.
         "redis_version": r"8\.2\.0", "redis_mode": "standalone", "os": "Linux .+",
         "arch_bits": "64", "process_id": NUMBER, "run_id": "[0-9a-f]{40}", "tcp_port": NUMBER,
         "uptime_in_seconds": NUMBER, "uptime_in_days": NUMBER, "hz": NUMBER,
         "config_file": ".*", "executable": ".+",
-        # ready checks (ioredis), sentinels, failover scripts
+        # Ready checks (ioredis), sentinels and failover scripts read these.
         "loading": "0", "role": "master", "connected_slaves": "0", "master_replid": "[0-9a-f]{40}",
         "master_repl_offset": NUMBER, "cluster_enabled": "0",
-        # Sidekiq and BullMQ warn about anything else
+        # Sidekiq and BullMQ warn about any other policy.
         "maxmemory_policy": "noeviction", "maxmemory": NUMBER,
-        # exporters and dashboards
+        # Exporters and dashboards read these.
         "connected_clients": NUMBER, "blocked_clients": NUMBER, "maxclients": NUMBER,
         "used_memory": NUMBER, "used_memory_human": r"0B|\d+\.\d\d[KMGT]",
         "used_memory_rss": NUMBER,
@@ -170,7 +169,7 @@ class ReportedVersion(harness.TestCase):
 
 class SlowLog(OperationsCase):
     def entries(self, client, count=-1):
-        """SLOWLOG GET with the shape of every entry checked."""
+        """Returns the entries of SLOWLOG GET, after checking the shape of each."""
         entries = client.call("SLOWLOG", "GET", count)
         for number, at, usec, words, address, name in entries:
             self.assertGreaterEqual(number, 0)
@@ -254,11 +253,12 @@ class Latency(OperationsCase):
     def test_events(self):
         client = self.connect()
         self.assert_ok(client.call("DEBUG", "SLEEP", "0.01"))
-        self.assertEqual(client.call("LATENCY", "LATEST"), [])      # off by default
+        # The latency monitor is off by default.
+        self.assertEqual(client.call("LATENCY", "LATEST"), [])
         self.assert_ok(client.call("CONFIG", "SET", "latency-monitor-threshold", 5))
         self.assert_ok(client.call("DEBUG", "SLEEP", "0.05"))
         self.assert_ok(client.call("DEBUG", "SLEEP", "0.01"))
-        # Nor is one of the following commands an event, if the machine stalls in it.
+        # The high threshold keeps the next commands from becoming events if the machine stalls.
         self.assert_ok(client.call("CONFIG", "SET", "latency-monitor-threshold", 1000000))
         events = {event[0]: event for event in client.call("LATENCY", "LATEST")}
         name, at, last_ms, max_ms = events[b"command"]
@@ -279,7 +279,8 @@ class Latency(OperationsCase):
         client = self.connect()
         client.pipeline([("SET", f"k{i}", "v") for i in range(300)])
         reply = client.call("LATENCY", "HISTOGRAM", "set", "nosuch")
-        self.assertEqual(len(reply), 2)                             # RESP2: a map is flat
+        # In RESP2 a map is a flat array.
+        self.assertEqual(len(reply), 2)
         self.assertEqual(reply[0], b"set")
         fields = dict(zip(reply[1][::2], reply[1][1::2]))
         self.assertEqual(fields[b"calls"], 300)
@@ -344,7 +345,8 @@ class Clients(OperationsCase):
         self.assertEqual(len(clients_of(client)), 1)
         client.send(wire.encode("SET", "k", "v") + wire.encode(
             "CLIENT", "KILL", "USER", "default", "SKIPME", "no") + wire.encode("SET", "k", "w"))
-        self.assertEqual(client.rest(), b"+OK\r\n:1\r\n")           # itself, behind the reply
+        # A client that kills itself gets the reply first.
+        self.assertEqual(client.rest(), b"+OK\r\n:1\r\n")
         self.assertEqual(self.server.command("GET", "k"), b"v")
 
     def test_kill_with_writes_under_way(self):
@@ -366,20 +368,22 @@ class Clients(OperationsCase):
                     wire.encode("GET", "k") + wire.encode("INCR", "n"))
         self.assertEqual(writer.reply(), b"PONG")
         self.assert_silent(writer)
-        self.assertEqual(client.call("GET", "k"), b"before")        # reads go on
+        # Reads are still served.
+        self.assertEqual(client.call("GET", "k"), b"before")
         self.assertEqual(client.call("DBSIZE"), 1)
         self.assert_ok(client.call("CLIENT", "UNPAUSE"))
         self.assertEqual([writer.reply() for _ in range(3)], [b"OK", b"after", 1])
         self.assertEqual(client.call("GET", "k"), b"after")
 
     def test_pause_everything(self):
-        """It ends by itself, by the server's own clock."""
+        """A pause ends by itself, as measured by the server's own clock."""
         client, other = self.connect(), self.connect()
         began = client.call("TIME")
         self.assert_ok(client.call("CLIENT", "PAUSE", 400, "ALL"))
         ended = other.call("TIME")
         held_us = (int(ended[0]) - int(began[0])) * 1000000 + int(ended[1]) - int(began[1])
-        self.assertGreaterEqual(held_us, 399000)    # it ends with a millisecond
+        # The deadline has a resolution of one millisecond.
+        self.assertGreaterEqual(held_us, 399000)
         self.assert_ok(other.call("SET", "k", "v"))
 
     def test_pause_outlives_who_asked(self):
@@ -467,7 +471,7 @@ class JsonProtocol(OperationsCase):
                                 (command, reply))
 
     def test_shapes_are_told_apart(self):
-        """The comparison of this test can fail."""
+        """ask.matches, on which the other tests rely, rejects values of the wrong shape."""
         for value, shape in ((1, str), ("1", int), (True, int), (-1, int), (1.5, int), (None, str),
                              ({}, {"a": int}), ([1, "2"], [int]), ("x", {"y"}), ([], {"a": int}),
                              ({"a": {"b": "1"}}, {"a": {"b": int}})):
@@ -497,7 +501,8 @@ class JsonProtocol(OperationsCase):
             hashed = re.match(r"[^{]*\{([^}]+)\}", key)
             hashed = (hashed[1] if hashed else key).encode()
             route = self.client.ask("", args=["ROUTE", key])
-            self.assertFalse(route["success"])                      # args or command, not both
+            # A request may have `args` or `command`, but not both.
+            self.assertFalse(route["success"])
             self.client.send(json.dumps({"type": "CLUSTER", "args": ["ROUTE", key]}).encode()
                              + b"\n")
             route = json.loads(self.client.file.readline())["data"]
@@ -522,7 +527,7 @@ class JsonProtocol(OperationsCase):
                               ("LEADER a b", "ERR"), ("RING x", "ERR"), ("FROB", "ERR")):
             reply = self.client.ask(command, id="x")
             self.assertTrue(ask.matches(reply, {"id": {"x"}, "success": {False}, "error": str,
-                                            "code": {code}}), reply)
+                                                "code": {code}}), reply)
             self.assertTrue(reply["error"].startswith(code + " "), reply)
         self.assertEqual(self.client.data("PING"), "PONG")
 
@@ -559,7 +564,7 @@ class WaitAof(OperationsCase):
         self.check("everysec")
 
     def test_no(self):
-        """Nobody syncs unasked, so the command has to make it happen."""
+        """With appendfsync no, WAITAOF itself has to cause the sync."""
         self.server.stop()
         self.server.options = ["--appendfsync", "no"]
         self.server.start()
@@ -581,7 +586,7 @@ class WaitAof(OperationsCase):
 
 class Keys(OperationsCase):
     def test_expiry_by_itself(self):
-        """Nobody touches the keys: they go, are counted, and stay gone after a restart."""
+        """Keys that nobody touches expire, are counted, and stay gone after a restart."""
         client = self.connect()
         client.pipeline([("SET", f"short:{i}", "v", "PX", 300 + i) for i in range(1000)])
         client.pipeline([("SET", f"long:{i}", "v", "EX", 1000) for i in range(50)])
@@ -610,7 +615,8 @@ class Keys(OperationsCase):
             try:
                 while not stop.is_set():
                     seen.append(other.call("MGET", "key:0", "key:77777", "key:199999"))
-            except Exception as error:  # for the test to report
+            except Exception as error:
+                # The test reports the error, which this thread cannot.
                 failed.append(error)
 
         thread = threading.Thread(target=watch, daemon=True)
@@ -623,7 +629,7 @@ class Keys(OperationsCase):
         stop.set()
         thread.join(harness.WAIT_S)
         self.assertEqual(failed, [])
-        # All or nothing, and never back.
+        # A reader sees all of the keys or none, and they never come back.
         full, empty = [b"value:0", b"value:77777", b"value:199999"], [None] * 3
         switch = seen.index(empty)
         self.assertGreater(switch, 0)
@@ -650,9 +656,9 @@ class MaxMemory(OperationsCase):
         self.assert_ok(client.call("CONFIG", "SET", "maxmemory", limit))
         self.assert_ok(client.call("MSET", "n", 1, "old", "old"))
         stored = self.fill(client, 0)
-        # What was only used for a moment may be free again: from now on it is surely full.
+        # Temporary memory may have been freed since.  Half the limit is certainly exceeded.
         self.assert_ok(client.call("CONFIG", "SET", "maxmemory", limit // 2))
-        # Definite: nothing of what was refused is there.
+        # A refusal is definite: nothing of the refused write is stored.
         self.assertIsNone(client.call("GET", f"key:{stored}"))
         self.assertEqual(client.call("DBSIZE"), stored + 2)
         for words in (["SET", "old", "new"], ["MSET", "old", "new", "new", "new"], ["INCR", "n"],
@@ -664,13 +670,15 @@ class MaxMemory(OperationsCase):
         reply = other.ask("SET old new")
         self.assertEqual((reply["success"], reply["code"]), (False, "OOM"))
         self.assertEqual(client.call("MGET", "old", "n", "new", "x"), [b"old", b"1", None, None])
-        for i in range(stored):                                     # reads go on
+        # Reads are still served.
+        for i in range(stored):
             self.assertEqual(client.call("STRLEN", f"key:{i}"), len(self.value))
-        self.assertEqual(client.call("EXPIRE", "key:0", 1000), 1)   # needs nothing
+        # EXPIRE needs no memory.
+        self.assertEqual(client.call("EXPIRE", "key:0", 1000), 1)
         self.assertEqual(client.call("EXEC", 3, "EXPIRE", "key:0", 900), [1])
         self.assertEqual(ask.info(client)["evicted_keys"], "0")
         self.assertRegex(ask.info(client, "all")["cmdstat_set"], "rejected_calls=[1-9]")
-        # Deletes go on, and heal.
+        # Deletes are still accepted, and end the refusals.
         for i in range(stored):
             self.assertEqual(client.call("DEL", f"key:{i}"), 1)
         self.assert_ok(client.call("CONFIG", "SET", "maxmemory", limit))
@@ -681,7 +689,7 @@ class MaxMemory(OperationsCase):
         harness.await_true("a write without a limit", lambda: client.call("SET", "k", "v") == b"OK")
 
     def fill(self, client, begin):
-        """Writes until refused; the number of the refused key."""
+        """Writes keys until one is refused, and returns its number."""
         for i in range(begin, begin + 5000):
             reply = client.call("SET", f"key:{i}", self.value)
             if isinstance(reply, wire.Error):

@@ -10,7 +10,6 @@ import subprocess
 import tempfile
 import threading
 import time
-import unittest
 
 import harness
 
@@ -239,7 +238,8 @@ class Logs(harness.TestCase):
                     time.sleep(0.02)
             with connection:
                 request = b"CONFIG SET hz 10\r\n" * 50
-                for _ in range(100):  # each logs a line: many times what a pipe holds
+                # Each request logs a line, which in sum is many times what a pipe holds.
+                for _ in range(100):
                     connection.sendall(request)
                     received = b""
                     while len(received) < 5 * 50:

@@ -8,7 +8,8 @@ import cluster
 import harness
 
 LONG = "x" * 9000
-ATTEMPTS = 3    # nodes compare all the time, and now and then mend a key before the test has looked
+# Nodes compare their replicas all the time, and may repair a key before the test has looked.
+ATTEMPTS = 3
 
 
 def fields(flat):
@@ -16,7 +17,8 @@ def fields(flat):
 
 
 def await_held(node, key):
-    """In its own memory: a read at ANY may be answered by the leader."""
+    """Waits until the node's own replica has the key.  A read at ANY would not show that, because
+    the leader may answer it."""
     harness.await_true(f"n{node.number} holds {key}", lambda: not isinstance(
         node.command("DEBUG", "OBJECT", key), cluster.Error))
 
@@ -68,7 +70,8 @@ class Replicas(unittest.TestCase):
         self.assertEqual(fields(self.asker.command("MERKLE", "DIFF", partition))["leaves"], [])
 
     def test_every_kind_of_value(self):
-        """Its own node is asked: a follower answers reads at ANY from what it holds."""
+        """The damaged node itself is asked, because a follower answers reads at ANY from its
+        replica."""
         many = [str(i) for i in range(600)]
         self.asker.command("SET", "text", "short")
         self.asker.command("SET", "number", 1234567890123)
@@ -116,7 +119,8 @@ class Replicas(unittest.TestCase):
             leader = self.node_of(route["leader"])
             self.assertEqual(leader.command("DEBUG", "CORRUPT", "key:3"), "OK")
             report = self.verify(route["partition"])
-            if report["wrong"] and "event=wrong_leader" in leader.log():    # it did still lead
+            # The damaged node was still the leader when it was compared.
+            if report["wrong"] and "event=wrong_leader" in leader.log():
                 break
         self.assertEqual((report["wrong"], report["mended"]), (1, 1))
         self.assertEqual(self.asker.command("GET", "key:3"), "value 3")
@@ -160,15 +164,16 @@ class Replicas(unittest.TestCase):
         self.assertEqual(self.asker.command(*once), 17 + seq)
 
     def test_no_majority(self):
-        """Two of three have made different things of a write: nobody knows who is right until the
-        third is back, or its operator says so."""
+        """Two of three replicas disagree about a value.  The dispute stays open until the third is
+        back, or the operator settles it."""
         for key, settle in (("third", False), ("operator", True)):
             self.asker.command("SET", key, LONG)
             self.verify(self.route(key)["partition"])
             away, wrong = sorted(self.followers(key), key=lambda node: -node.number)
             if away is self.nodes[0]:
                 away, wrong = wrong, away
-            right, = set(self.nodes.nodes) - {away, wrong}      # whoever leads later
+            # This node keeps the right value, whichever node leads later.
+            right, = set(self.nodes.nodes) - {away, wrong}
             for node in (right, wrong):
                 await_held(node, key)
             away.kill()
@@ -180,7 +185,8 @@ class Replicas(unittest.TestCase):
                     break
             cluster.await_true("reads are refused", lambda k=key: str(
                 self.asker.command("GET", k)).startswith("CLUSTERDOWN"))
-            leader = self.node_of(self.route(key)["leader"])    # its lease is no way around
+            # The leader must not serve the disputed key under its lease either.
+            leader = self.node_of(self.route(key)["leader"])
             cluster.await_true("by the leader, too", lambda k=key, n=leader: str(
                 n.command("GET", k)).startswith("CLUSTERDOWN"))
             self.assertIn(self.asker.command("GET", key, "ANY"), (LONG, ""))
@@ -205,7 +211,7 @@ class Replicas(unittest.TestCase):
 
 class LoneNode(unittest.TestCase):
     def test_restart_mends(self):
-        """Nobody else holds it, but its files do."""
+        """A lone node has no replica to repair a value from, but a restart reloads it from disk."""
         with cluster.Cluster(1) as nodes:
             node = nodes[0]
             node.command("SET", "k", "value")

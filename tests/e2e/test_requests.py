@@ -2,12 +2,12 @@
 """A request's way through the server: what is kept and run later, and what is recorded of it."""
 
 import time
-import unittest
 
 import harness
 import wire
 
-OWED_MAX = 4096              # replies that a connection may be owed (CONN_SLOTS_MAX)
+# A connection may have this many pending replies (CONN_SLOTS_MAX).
+OWED_MAX = 4096
 
 
 def info(client, section):
@@ -16,7 +16,7 @@ def info(client, section):
 
 
 def command_stats(client, name):
-    """calls, rejected_calls and failed_calls of one command."""
+    """Returns calls, rejected_calls and failed_calls of one command."""
     line = info(client, "commandstats").get(f"cmdstat_{name}", "")
     fields = dict(field.split("=") for field in line.split(",") if field)
     return tuple(int(fields.get(key, 0)) for key in ("calls", "rejected_calls", "failed_calls"))
@@ -74,7 +74,9 @@ class Later(harness.TestCase):
             for sent in (wire.encode("SET", "k", "x" * 100_000), wire.encode("INCR", "n") * 3500):
                 with wire.Client(server.port) as client:
                     client.send(sent)
-            time.sleep(0.5)     # who has only ended his input is waited for a quarter of a second
+            # The server waits a quarter of a second for a client that has only closed its sending
+            # side.
+            time.sleep(0.5)
             self.assertEqual(admin.call("CLIENT", "UNPAUSE"), b"OK")
             self.assertEqual(admin.call("SET", "last", 1), b"OK")
             self.assertEqual(admin.call("KEYS", "*"), [b"last"])
@@ -125,7 +127,8 @@ class Records(harness.TestCase):
                 self.assertEqual(command_stats(client, name), (1, 0, 0), name)
 
     def test_rejected_and_failed(self):
-        """Rejected: it did not run (arity, password).  Failed: it ran and answered an error."""
+        """A rejected call did not run (arity, password).  A failed call ran, and returned an
+        error."""
         with harness.Server("--requirepass", "x") as server, wire.Client(server.port) as client:
             self.assertRegex(str(client.call("GET", "k")), "^-NOAUTH")
             self.assertRegex(str(client.call("SET", "k", "v")), "^-NOAUTH")
@@ -141,7 +144,8 @@ class Records(harness.TestCase):
             self.assertEqual(command_stats(client, "incr"), (1, 0, 1))
             self.assertRegex(str(client.call("BOGUS")), "^-ERR unknown command")
             errors = info(client, "errorstats")
-            self.assertEqual(errors["errorstat_NOAUTH"], "count=3")  # one was the harness
+            # One of the three errors answered the harness's PING.
+            self.assertEqual(errors["errorstat_NOAUTH"], "count=3")
             self.assertEqual(errors["errorstat_ERR"], "count=4")
 
     def test_client_list_names_subcommands(self):

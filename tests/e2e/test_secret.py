@@ -27,13 +27,14 @@ def all_alive(nodes):
 
 
 def log_has(node, *words):
-    """Some line of its log has all the words."""
+    """Returns True when a line of the node's log has all the words, or else the log's last
+    lines."""
     lines = node.log().splitlines()
     return any(all(word in line for word in words) for line in lines) or lines[-5:]
 
 
 class Stranger:
-    """Somebody at a node's cluster port; knows how nodes talk, by FORMAT-WIRE.md."""
+    """A client of a node's cluster port that speaks the protocol of FORMAT-WIRE.md."""
 
     def __init__(self, node, hello):
         self.socket = socket.create_connection((node.host, node.cluster_port), 10)
@@ -51,7 +52,7 @@ class Stranger:
         self.socket.close()
 
     def read(self):
-        """The next line; None: closed."""
+        """Returns the next message, or None when the connection is closed."""
         line = self.file.readline()
         return json.loads(line) if line else None
 
@@ -63,7 +64,7 @@ class Stranger:
 
 
 def proof(secret, direction, dialing_line, accepting_line):
-    """As peer_proof.h says."""
+    """Computes the proof of the secret that peer_proof.h describes."""
     key = hmac.new(secret.encode(), b"minidb greeting 1", hashlib.sha256).digest()
     text = direction + struct.pack("<Q", len(dialing_line)) + dialing_line + accepting_line
     return hmac.new(key, text, hashlib.sha256).hexdigest()
@@ -74,8 +75,8 @@ def json_line(value):
 
 
 def seed_answers(listener, answer, secret):
-    """The next node that dials is answered so, and with a proof by this secret (None: without).
-    What it says to that, until it closes or has said enough."""
+    """Accepts the next node that dials, and sends it `answer` with a proof of `secret`, unless that
+    is None.  Returns the beginning of what the node sends then."""
     connection = listener.accept()[0]
     with connection, connection.makefile("rb") as file:
         connection.settimeout(10)
@@ -88,7 +89,8 @@ def seed_answers(listener, answer, secret):
             connection.sendall(reply)
         heard = file.readline()
         if heard.startswith(b'{"type":"PROOF"'):
-            heard += file.read(48 + 7 + len("our password"))    # header, and the question's begin
+            # This covers a frame's header and the beginning of the request to join.
+            heard += file.read(48 + 7 + len("our password"))
         return heard
 
 
@@ -97,9 +99,10 @@ def nonce():
 
 
 def identity(node, with_nonce=True):
-    """All that a node says of itself to whoever asks: HELLO of channel "join"."""
+    """Returns all that a node tells anybody about itself: its HELLO on the channel "join"."""
+    # The range admits any version.
     hello = {"type": "HELLO", "protocol": 1, "channel": "join", "node": "nobody", "number": 4711,
-             "incarnation": 1, "boot": 1, "version_min": 2, "version_max": 127}    # any version
+             "incarnation": 1, "boot": 1, "version_min": 2, "version_max": 127}
     if with_nonce:
         hello["nonce"] = nonce()
     with Stranger(node, hello) as stranger:
@@ -127,7 +130,8 @@ class Secret(harness.TestCase):
                 with Stranger(nodes[0], {**hello, "nonce": nonce()}) as stranger:
                     theirs = stranger.read()
                     self.assertEqual(theirs["proof"], stranger.proof(SECRET, b"accepting"))
-                    stranger.say(theirs["proof"])   # reflected
+                    # The stranger reflects the node's own proof.
+                    stranger.say(theirs["proof"])
                     self.assertEqual(stranger.read()["code"], "SECRET")
                     self.assertIsNone(stranger.read())
                 with Stranger(nodes[0], {**hello, "nonce": nonce()}) as stranger:
@@ -136,13 +140,15 @@ class Secret(harness.TestCase):
                     self.assertEqual(stranger.read()["code"], "SECRET")
                 with Stranger(nodes[0], {**hello, "nonce": nonce()}) as stranger:
                     stranger.read()
-                    self.assertIsNone(stranger.read())   # in time it is closed
+                    # The node closes the connection after a timeout.
+                    self.assertIsNone(stranger.read())
             self.assertIs(log_has(nodes[0], "event=peer_refused", "cluster-secret"), True)
             for node in nodes:
                 self.assertEqual(node.command("GET", "key:1"), "1")
             self.assertEqual(self.lost(nodes[1]), lost)
-            await_true("all ALIVE", lambda: all_alive(nodes))   # who stalls is SUSPECT meanwhile
-            # And it is the proof alone that was missing.
+            # A node that stalls is SUSPECT for a moment.
+            await_true("all ALIVE", lambda: all_alive(nodes))
+            # With the proof, the same greeting is accepted.
             with Stranger(nodes[0], {**named, "nonce": nonce()}) as stranger:
                 stranger.read()
                 stranger.say(stranger.proof(SECRET, b"dialing"))
@@ -167,7 +173,8 @@ class Secret(harness.TestCase):
             await_true("all ALIVE", lambda: len(states(nodes[0])) == 5 and all_alive(nodes))
 
     def test_a_newcomer_tells_nothing_to_who_does_not_know_it(self):
-        """Its password above all.  Somebody else listens where it looks for its seed."""
+        """A joining node reveals nothing, least of all its password, to an impostor at its seed's
+        address."""
         nodes = cluster.Cluster(2, "--cluster-secret", SECRET, "--requirepass", "our password")
         self.addCleanup(nodes.__exit__)
         hello = {"type": "HELLO", "protocol": 1, "channel": "join", "node": "n1", "number": 4711,
@@ -224,8 +231,8 @@ class Secret(harness.TestCase):
             self.assertEqual(cluster.ask_until_node(nodes[2], "GET", "key"), "new")
 
     def test_a_secret_is_introduced_node_by_node(self):
-        """Two that have it and one that has not are never a cluster of three; but nothing is lost,
-        and a majority on either side goes on."""
+        """Nodes with and without the secret cannot talk to each other.  While it is introduced, the
+        majority on either side keeps serving, and nothing is lost."""
         with cluster.Quick(3) as nodes:
             self.assertEqual(nodes[0].command("SET", "a", "1"), "OK")
             for number, node in enumerate(nodes):

@@ -32,7 +32,7 @@ def slots_connection(node):
 
 
 def key_of_slot(slot):
-    """Some key for each slot, found once."""
+    """Returns a key that hashes to the slot.  The first call finds one for every slot."""
     if not KEYS:
         number = 0
         while len(KEYS) < 16384:
@@ -45,7 +45,7 @@ KEYS = {}
 
 
 def flags_of(node, asked):
-    """As CLUSTER NODES of the asked one has them; none if it is not listed."""
+    """Returns the flags of `node` in CLUSTER NODES of `asked`, or none if it is not listed."""
     with slots_connection(asked) as connection:
         lines = connection.command("CLUSTER", "NODES").splitlines()
     return [flag for line in lines if f":{node.slot_port}@" in line
@@ -53,7 +53,7 @@ def flags_of(node, asked):
 
 
 def leads_nothing(node):
-    """So it is a replica, which READONLY connections may ask."""
+    """Returns True when the node lists itself as a replica, or else its flags."""
     flags = flags_of(node, node)
     return flags == ["myself", "slave"] or flags
 
@@ -140,7 +140,7 @@ class Slots(harness.TestCase):
         self.ports = [node.slot_port for node in self.nodes.nodes]
 
     def slots_of(self, node):
-        """slot -> port of its master, as CLUSTER SLOTS has it."""
+        """Maps each slot to the port of its master, according to CLUSTER SLOTS."""
         with slots_connection(node) as connection:
             ranges = connection.command("CLUSTER", "SLOTS")
         masters = {}
@@ -183,7 +183,7 @@ class Slots(harness.TestCase):
         self.assertIn("[OK] All nodes agree about slots configuration.", answer.stdout, answer)
 
     def test_planned_moves_of_leadership_show_no_error(self):
-        """MOVED is all that a client is told."""
+        """During a planned move of leadership, a client gets no other error than MOVED."""
         slot, key, answers = redis.crc.key_slot(b"moving"), "moving", []
         deadline, moved, at = time.monotonic() + 60, 0, 0
         connections = {node.slot_port: slots_connection(node) for node in self.nodes.nodes}
@@ -236,7 +236,7 @@ class Slots(harness.TestCase):
                 pipeline.incr(f"py:{i}", 2 * i)
             self.assertEqual(pipeline.execute(), list(range(300)))
         self.assertEqual(client.get("py:299"), b"299")
-        # Each node shows what it leads: together every key once.
+        # Each node shows the keys that it leads, so together they show every key once.
         with cluster.Connection(self.nodes[0]) as plain:
             names = plain.command("KEYS", "*")
         names = sorted(name.encode() for name in names)
@@ -255,7 +255,7 @@ class SeveralLeaders(Slots):
     is_sharded = True
 
     def test_redis_benchmark(self):
-        """It refuses a cluster with one master."""
+        """redis-benchmark runs in cluster mode, for which it demands several masters."""
         answer = run("redis-benchmark", "--cluster", "-p", self.ports[0], "-n", 20000, "-c", 20,
                      "-P", 4, "-r", 100000, "-t", "set,get,incr", "--csv")
         self.assertEqual(answer.returncode, 0, answer)
@@ -272,8 +272,9 @@ class SeveralLeaders(Slots):
                 for line in connection.command("CLUSTER", "NODES").splitlines():
                     words = line.split()
                     port = int(re.fullmatch(r"127\.0\.0\.1:(\d+)@\d+", words[1])[1])
+                    # Another node may have stalled, and be suspected.
                     self.assertIn(words[2], ["myself,master"] if port == node.slot_port
-                                  else ["master", "master,fail?"])      # it may have stalled
+                                  else ["master", "master,fail?"])
                     names.add((words[0], port))
                     if port == node.slot_port:
                         self.assertEqual(connection.command("CLUSTER", "MYID"), words[0])
@@ -297,14 +298,15 @@ class SeveralLeaders(Slots):
 
 
 class HandOver(harness.TestCase):
-    """Leadership that an operator moves is nothing that a client should notice."""
+    """Clients must not notice when an operator moves leadership."""
 
     SECONDS = 9
 
     def node_js(self, kind, is_sharded=True):
         with cluster.Cluster(3, has_slot_ports=True, is_sharded=is_sharded) as nodes:
             ports = [str(node.slot_port) for node in nodes.nodes]
-            # In most partitions, but not in the last of any node, which FAILOVER moves later.
+            # The keys cover most partitions, but not the last of any node, which FAILOVER moves
+            # later.
             keys = ",".join(key_of_slot(slot) for slot in range(0, 12288, 64))
             with subprocess.Popen(["node", os.path.join(SESSIONS, "node_handover.mjs"), NODE, kind,
                                    str(self.SECONDS if is_sharded else 4), keys, *ports],
@@ -330,11 +332,12 @@ class HandOver(harness.TestCase):
         self.assertEqual(self.node_js("ioredis", is_sharded=False), set())
 
     def test_node_redis_with_one_leader(self):
-        """It closes its connection to a master that has become a replica, with what is on it."""
+        """node-redis closes its connection to a master that has become a replica, which fails the
+        requests that are pending on it."""
         self.assertLessEqual(self.node_js("redis", is_sharded=False), {"Disconnects client"})
 
     def test_who_was_drained_is_gone(self):
-        """At once: no client is told that it has failed."""
+        """A drained node disappears from CLUSTER NODES without ever being flagged as failed."""
         with cluster.Cluster(4, has_slot_ports=True) as nodes:
             nodes.wait_steady()
             self.assertEqual(nodes[0].command("CLUSTER", "DRAIN", "n4"), "OK")
@@ -342,7 +345,8 @@ class HandOver(harness.TestCase):
             def is_gone():
                 flags = flags_of(nodes[3], nodes[0])
                 self.assertNotIn("fail", flags)
-                if nodes[3].process.poll() is not None:     # until then it may have stalled
+                # While it still runs, it may be suspected because it has stalled.
+                if nodes[3].process.poll() is not None:
                     self.assertNotIn("fail?", flags)
                 return not flags
 
@@ -379,15 +383,16 @@ class Failover(harness.TestCase):
             self.nodes.hand_to(self.nodes[1])
         self.ports = [str(node.slot_port) for node in self.nodes.nodes]
 
-    def trouble_of_a_leader(self):
-        """A leader dies, is away for a while, and returns."""
+    def kill_and_restart_leader(self):
+        """Kills a leader, and restarts it after three seconds."""
         time.sleep(1.5)
         self.nodes[1].kill()
         time.sleep(3)
         self.nodes[1].start()
 
     def check_rows(self, rows):
-        """What is there now lies between what was acknowledged and what was sent."""
+        """Asserts that each key holds a value between its last acknowledged and its last sent
+        one."""
         for key, acknowledged, sent, total in rows:
             self.assertGreater(total, 10, key)
             found = int(cluster.ask_until(self.nodes, "GET", key))
@@ -400,7 +405,7 @@ class Failover(harness.TestCase):
                               stderr=subprocess.PIPE, text=True) as process:
             harness.await_true("the client's workers have begun",
                                lambda: self.nodes[0].command("EXISTS", f"{kind}:0") == 1)
-            self.trouble_of_a_leader()
+            self.kill_and_restart_leader()
             out, errors = process.communicate(timeout=120)
         self.assertEqual(process.returncode, 0, out + errors)
         self.check_rows(json.loads(out)["rows"])
@@ -412,14 +417,16 @@ class Failover(harness.TestCase):
         self.node_js("redis")
 
     def test_redis_py(self):
-        """Its version 4.3 does not outlive the only master (docs/reference/PROTOCOL.md)."""
+        """The cluster is sharded, because redis-py 4.3 does not survive the loss of the only master
+        (docs/reference/PROTOCOL.md)."""
         self.begin(is_sharded=True)
-        logging.disable()       # it prints every MOVED
+        # redis-py would log every MOVED.
+        logging.disable()
         workers = [PyWorker(self.ports, i, self.SECONDS) for i in range(8)]
         for worker in workers:
             worker.start()
         await_true("all have begun", lambda: all(worker.total > 0 for worker in workers))
-        self.trouble_of_a_leader()
+        self.kill_and_restart_leader()
         for worker in workers:
             worker.join(120)
             self.assertIsNone(worker.wrong)

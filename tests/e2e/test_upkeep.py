@@ -39,14 +39,15 @@ class Configuration(harness.TestCase):
                     text = file.read()
                 self.assertTrue(text.startswith("# kept\n\nmaxclients 321\nslowlog-max-len 9\n"))
                 server.kill()
-                harness_start(server, values["requirepass"])
+                start_with_password(server, values["requirepass"])
                 with wire.Client(server.port) as client:
                     self.assertRegex(str(client.call("GET", "k")), "^-NOAUTH")
                     self.assertEqual(client.call("AUTH", values["requirepass"]), b"OK")
                     self.assertEqual(self.values(client, values), values)
                     self.assertEqual(client.call("CONFIG", "REWRITE"), b"OK")
                 with open(path, encoding="utf-8") as file:
-                    self.assertEqual(file.read(), text)             # nothing twice
+                    # A second rewrite adds no line again.
+                    self.assertEqual(file.read(), text)
 
     def values(self, client, names):
         reply = client.call("CONFIG", "GET", *names)
@@ -64,8 +65,8 @@ class Configuration(harness.TestCase):
                              "^-ERR The server is running without a config file")
 
 
-def harness_start(server, password):
-    """A start that does not mind being asked for the password (any answer means it serves)."""
+def start_with_password(server, password):
+    """Starts a server that demands a password, and checks that it accepts this one."""
     server.start()
     assert server.command("AUTH", password.encode()) == b"OK"
 
@@ -118,14 +119,14 @@ class Snapshots(harness.TestCase):
         self.bgsave(client)
         self.assertGreaterEqual(client.call("LASTSAVE"), before)
         self.assertEqual(len(self.files("snap-*.mdb")), 16)
-        # The older of two generations decides what of the log may go.
+        # The older of two generations of snapshots decides how much of the log may be deleted.
         self.fill(client, "two")
         self.bgsave(client)
         self.assertEqual(len(self.files("snap-*.mdb")), 32)
         self.fill(client, "three")
         self.bgsave(client)
         self.assertEqual(len(self.files("snap-*.mdb")), 32)
-        # Everything before the second generation's begin; what is younger stays.
+        # The log from before the second generation is released, and the rest stays.
         harness.await_true("log is released", lambda: len(self.files("aof-*.log")) < grown * 1.5)
         self.assertLess(released, min(self.files("aof-*.log")))
         self.server.kill()
@@ -137,7 +138,7 @@ class Snapshots(harness.TestCase):
         self.assertNotRegex(self.server.log(), "event=\\w*damaged|damaged_partitions=[1-9]")
 
     def test_snapshot_while_writing(self):
-        """What is saved while writes go on is replaced by the log behind it."""
+        """Writes during a snapshot survive a crash, because the log is replayed on top of it."""
         client = self.connect()
         self.fill(client, "one")
         self.assertEqual(client.call("BGSAVE"), b"Background saving started")
@@ -168,7 +169,7 @@ class Check(harness.TestCase):
         return sorted(glob.glob(os.path.join(self.data, pattern)))
 
     def contents(self):
-        """Names and contents of the directory."""
+        """Returns a hash of each file in the data directory, by path."""
         found = {}
         for path in self.files("*"):
             with open(path, "rb") as file:
@@ -212,7 +213,8 @@ class Check(harness.TestCase):
         self.fill(0, 500)
         self.assertEqual(self.server.command("SAVE"), b"OK")
         self.fill(500, 800)
-        self.fill(800, 1000)         # shows that those before had been synced
+        # These records show that the earlier ones had been synced.
+        self.fill(800, 1000)
 
     def test_good(self):
         self.filled()
@@ -245,12 +247,12 @@ class Check(harness.TestCase):
         status, text = self.run_check("--records", "--json")
         records = [row for row in json.loads(text)["records"] if row.get("kind") == "command"]
         self.assertEqual((status, len(records)), (0, 20))
-        self.assertTrue(ask.matches(records, [{"sequence": int, "file": str, "offset": int,
-                                           "group": int, "bytes": int, "more": bool, "index": int,
-                                           "term": int, "time_ms": int, "command": {"set"}}]))
+        self.assertTrue(ask.matches(records, [{
+            "sequence": int, "file": str, "offset": int, "group": int, "bytes": int, "more": bool,
+            "index": int, "term": int, "time_ms": int, "command": {"set"}}]))
 
     def test_torn(self):
-        """What a crash leaves is no damage: status 0."""
+        """A torn tail, as a crash leaves it, is no damage, so the check exits with status 0."""
         self.server.options = ["--appendfsync", "no", "--partitions", "16"]
         self.server.start()
         self.fill(0, 300)
@@ -333,7 +335,8 @@ class Check(harness.TestCase):
         self.assertIn("error: a server is using it", text)
         self.server.stop()
         shutil.rmtree(self.data)
-        for exists in (False, True):                                  # missing, then empty
+        # The directory is first missing, and then empty.
+        for exists in (False, True):
             status, text = self.run_check("--json")
             self.assertEqual((status, json.loads(text)["result"]), (1, "error"))
             self.assertIs(os.path.isdir(self.data), exists)

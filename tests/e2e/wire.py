@@ -14,9 +14,12 @@ import socket
 import threading
 
 WAIT_S = 60
-KEYS = 50                # of one writer
-SPREAD = 8               # keys of its MSET, in as many partitions as chance gives
-BATCH = 64               # commands in flight
+# Each writer has this many keys that it sets one at a time.
+KEYS = 50
+# A writer's MSET has this many keys, which fall into random partitions.
+SPREAD = 8
+# A writer has this many commands in flight.
+BATCH = 64
 
 
 class Error(Exception):
@@ -34,8 +37,8 @@ def encode(*words):
 
 
 class Client:
-    def __init__(self, port, timeout_s=WAIT_S):
-        """port: or the path of a Unix socket."""
+    def __init__(self, port: int | str, timeout_s: float = WAIT_S) -> None:
+        """Connects to `port`, which may also be the path of a Unix socket."""
         if isinstance(port, str):
             with socket.socket(socket.AF_UNIX) as attempt:
                 attempt.settimeout(timeout_s)
@@ -46,8 +49,8 @@ class Client:
         self.file = self.socket.makefile("rb")
 
     def limit_receive_buffer(self):
-        """Or the kernel lets it grow as the client reads, to as much as 32 MiB: what a test then
-        leaves unread does not wait in the server."""
+        """Fixes the size of the receive buffer.  Otherwise the kernel lets it grow to 32 MiB as the
+        client reads, and replies that a test leaves unread do not wait in the server."""
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 18)
 
     def send(self, data):
@@ -73,7 +76,8 @@ class Client:
         return self.reply()
 
     def pipeline(self, commands):
-        """Replies to many commands: few enough that neither side has to wait for the other."""
+        """Returns the replies to many commands.  They are sent in batches so small that neither
+        side blocks on a full socket."""
         replies = []
         for at in range(0, len(commands), 500):
             part = commands[at:at + 500]
@@ -82,8 +86,8 @@ class Client:
         return replies
 
     def rest(self):
-        """Everything until the server closes the connection, even when what it had not read made
-        the close a reset."""
+        """Reads until the server closes the connection, or resets it because input was left
+        unread."""
         pieces = []
         try:
             while piece := self.file.read1(1 << 20):
@@ -107,7 +111,7 @@ class Client:
 
 
 def dump_payload(value):
-    """An encoded value with the version and the checksum that RESTORE wants."""
+    """Appends the version and the checksum that RESTORE demands to an encoded value."""
     data, crc = value + b"\x0e\x00", 0
     for byte in data:
         crc ^= byte
@@ -117,7 +121,7 @@ def dump_payload(value):
 
 
 def payload(number):
-    """The value of write `number`: unique, of many sizes."""
+    """Returns the value of write `number`.  Values are unique, and vary in size."""
     return b"%d:" % number + b"v" * (number * 7919 % 300)
 
 
@@ -128,8 +132,10 @@ class Writer:
         self.name = name
         self.is_json = is_json
         self.number = 0
-        self.sent = {}           # key -> newest number sent
-        self.acked = {}          # key -> newest number known to be stored
+        # This maps each key to the newest number that was sent.
+        self.sent = {}
+        # This maps each key to the newest number that is known to be stored.
+        self.acked = {}
         self.refused = 0
         self.error = None
 
@@ -162,7 +168,8 @@ class Writer:
                     self.write_batch(client)
         except OSError:
             pass
-        except Exception as error:  # for the test to report
+        except Exception as error:
+            # The test reports the error, which this thread cannot.
             self.error = error
 
     def write_batch(self, client):
@@ -182,7 +189,8 @@ class Writer:
                 self.acked[key] = number
 
     def check(self, client):
-        """What must be there is there; what is there counts as stored from now on."""
+        """Asserts that each key holds a value between its last acknowledged and its last sent one.
+        That value counts as acknowledged from now on."""
         keys = sorted(self.sent)
         for key, value in zip(keys, client.call("MGET", *keys) if keys else []):
             found = -1

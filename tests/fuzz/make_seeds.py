@@ -33,9 +33,11 @@ import harness                                                     # noqa: E402
 import table                                                       # noqa: E402
 import wire                                                        # noqa: E402
 
-SEED_BYTES_MAX = 1500        # small ones are mutated faster
+# The fuzzer mutates small seeds faster.
+SEED_BYTES_MAX = 1500
 ARGUMENT_BYTES_MAX = 60
-LOG_START = 8192             # records begin behind a segment's two headers
+# Records begin at this offset, behind a segment's two headers.
+LOG_START = 8192
 RECORD_HEADER_BYTES = 32
 SNAPSHOT_HEADER_BYTES = 88
 SNAPSHOT_FRAME_BYTES = 32
@@ -51,7 +53,7 @@ def write(fuzzer, name, data):
 # ── requests ──────────────────────────────────────────────────────────────────────────────────────
 
 def commands_of(path):
-    """A table's commands, each kind (name and number of words) once, the short ones."""
+    """Returns one short command of a table for each pair of a name and a number of words."""
     seen = {}
     for scene in table.read_table(path):
         for row in scene.rows:
@@ -62,7 +64,7 @@ def commands_of(path):
 
 
 def whole(pieces):
-    """As many pieces as fit."""
+    """Joins as many whole pieces as fit into a seed."""
     data = b""
     for piece in pieces:
         if len(data) + len(piece) > SEED_BYTES_MAX:
@@ -75,7 +77,7 @@ def make_requests():
     for number, path in enumerate(sorted(glob.glob(os.path.join(TESTS, "spec/commands/*.txt")))):
         name = "spec-" + os.path.basename(path)[:-len(".txt")]
         commands = commands_of(path)
-        # First byte: the limits; second: the size of the pieces it is fed in.
+        # The first byte selects the limits, and the second the size of the pieces that are parsed.
         choice = bytes([number % 2, number * 7 % 32])
         write("resp", name, choice + whole(wire.resp_encode(words) for words in commands))
         write("json", name, choice + whole(wire.json_encode(words) for words in commands))
@@ -111,7 +113,7 @@ def wire_client(server):
 
 
 def raw_reply(client, words):
-    """The bytes of one reply: up to those of an ECHO that follows."""
+    """Returns the bytes of one reply.  An ECHO is sent behind the command to mark its end."""
     mark = b"$8\r\n~marked~\r\n"
     client.sendall(wire.resp_encode([word.encode() for word in words]) +
                    b"*2\r\n$4\r\nECHO\r\n" + mark)
@@ -124,7 +126,8 @@ def raw_reply(client, words):
 def make_options(server):
     client = wire_client(server)
     words = raw_reply(client, ["CONFIG", "GET", "*"]).split(b"\r\n")
-    texts = words[2::2]                      # *n, then $size and text, again and again
+    # The words are *n, and then $size and a text in turn.
+    texts = words[2::2]
     lines = [b'%s "%s"\n' % (texts[i], texts[i + 1]) for i in range(0, len(texts) - 1, 2)
              if texts[i] not in (b"port", b"data-dir")]
     third = (len(lines) + 2) // 3
@@ -180,7 +183,7 @@ def make_logs(directory):
 
 
 def blocks_of(path):
-    """(entries, body) of each block."""
+    """Yields the number of entries and the body of each block of a snapshot."""
     with open(path, "rb") as file:
         data = file.read()
     at = SNAPSHOT_HEADER_BYTES
@@ -214,7 +217,8 @@ def gossip_items():
         return struct.pack("<BBBBQQ", kind, a, b, 0, number, number)
     states = [head(1, state, 2 if state == 1 else 0, 2) + struct.pack("<Q", 1 << 24 | state) +
               (struct.pack("<QQ", 3, 4) if state == 1 else b"") for state in range(4)]
-    states.append(head(1, 2, 0, 1) + struct.pack("<Q", 1 << 24))    # we are dead
+    # This state declares the receiver dead.
+    states.append(head(1, 2, 0, 1) + struct.pack("<Q", 1 << 24))
     advice = (head(2, 8, 5, 3) + struct.pack("<QHHHHIIQ", 9, 8001, 7001, 0, 0, 10, 256, 1 << 20) +
               b"10.0.0.30.1.0")
     return states + [advice]
@@ -313,7 +317,7 @@ def make_values():
 
 
 def make_stream_block():
-    """A block of a snapshot that holds a stream."""
+    """Makes a seed from a snapshot's block that holds a stream."""
     with tempfile.TemporaryDirectory() as directory:
         with harness.Server("--partitions", "16", directory=directory) as server:
             for words in STREAM + [["SAVE"]]:

@@ -30,7 +30,9 @@ import summary                                                     # noqa: E402
 import wire                                                        # noqa: E402
 
 ROUND_COMMANDS = 500
-DATABASES = 3            # of a server; the commands alone have no connection that could select one
+# A server is tested with this many databases.  In-process commands have no connection that could
+# select one.
+DATABASES = 3
 TIME_TOLERANCE_MS = 3000
 KEYS = [b"k%d" % i for i in range(8)] + [b"{t}a", b"{t}b", b"{t}c", b"", b"bin\x00\xff"]
 ALL_KEYS = (KEYS + random_items.ITEM_KEYS + random_streams.STREAMS + random_zsets.ZSET_KEYS
@@ -56,7 +58,7 @@ class Generator(random_items.ItemCommands, random_bits.BitCommands,
         self.makers += self.newer_makers(witness) if witness else []
 
     def key(self):
-        """Of a string, most of the time."""
+        """Returns a random key, which most of the time is that of a string."""
         return self.rng.choice(KEYS if self.rng.random() < 0.96 else random_items.ITEM_KEYS)
 
     def any_key(self):
@@ -78,7 +80,8 @@ class Generator(random_items.ItemCommands, random_bits.BitCommands,
         return bytes(rng.choice(b"abcdef") for _ in range(rng.randrange(12)))
 
     def ttl(self, in_ms):
-        """Far away, so that nothing expires while it is compared; sometimes long ago."""
+        """Returns a time so far away that nothing expires during the comparison, or sometimes one
+        long past."""
         seconds = self.rng.randrange(1000, 1000000)
         if self.rng.random() < 0.05:
             return b"%d" % self.rng.choice([0, -1, -seconds])
@@ -226,7 +229,7 @@ for _n in range(256):
 
 
 def with_rdb_version(payload, version):
-    """A DUMP payload as an older or newer Redis would have made it."""
+    """Returns a DUMP payload as an older or newer Redis would have made it."""
     body = payload[:-10] + struct.pack("<H", version)
     crc = 0
     for byte in body:
@@ -247,7 +250,7 @@ def is_close_float(a, b):
 
 
 def is_known_difference(argv, ours, theirs):
-    """Where minidb is meant to answer otherwise."""
+    """Returns whether minidb is meant to answer this command differently."""
     name = argv[0].upper()
     # Static errors come before looking at the key (nothing is logged for them).
     if name in (b"GETEX", b"RESTORE") and isinstance(ours, wire.Error):
@@ -262,7 +265,8 @@ def is_known_difference(argv, ours, theirs):
     # Small collections have had other names since Redis 7.2.
     if name == b"OBJECT":
         return ours == b"int" and theirs == b"embstr" or theirs in COLLECTION_ENCODINGS
-    # One database, not 16; GET knows a level; cursors are strict as in Redis 7.2.
+    # minidb has one database here instead of 16, its GET takes a read level, and its cursors are as
+    # strict as those of Redis 7.2.
     if name == b"COPY":
         return isinstance(ours, wire.Error) and "DB index" in ours
     if name == b"GET":
@@ -294,7 +298,7 @@ class Difference(Exception):
 
 
 class Pair:
-    """The two servers, asked together."""
+    """Sends each command to both servers."""
 
     def __init__(self, ours, theirs, witness):
         self.witness = witness
@@ -320,18 +324,22 @@ class Pair:
         if name in (b"INCRBYFLOAT", b"HINCRBYFLOAT") and isinstance(ours, bytes) and ours != theirs:
             if not is_close_float(ours, theirs):
                 self.fail(argv, ours, theirs)
-            again = [b"SET", argv[1], ours, b"KEEPTTL"]  # go on from the same text
+            # Both servers go on from the same text.
+            again = [b"SET", argv[1], ours, b"KEEPTTL"]
             self.ask(again if name == b"INCRBYFLOAT" else [b"HSET"] + argv[1:3] + [ours])
         elif name == b"INCRBYFLOAT" and isinstance(theirs, bytes) and len(theirs) > DOUBLE_DIGITS:
-            self.ask([b"DEL", argv[1]])  # long doubles go further than doubles
+            # Redis computes with long doubles, whose range is larger.
+            self.ask([b"DEL", argv[1]])
         elif name == b"XSETID" and "current max_deleted" in str(ours) and theirs == b"OK":
-            self.ask([b"DEL", argv[1]])  # 7.0 sets it back, 7.2 does not
+            # Redis 7.0 lowers the greatest deleted id, which 7.2 refuses.
+            self.ask([b"DEL", argv[1]])
         elif name in random_items.RANDOM_READS and not isinstance(theirs, wire.Error):
             there = self.theirs.call([random_items.RANDOM_READS[name], argv[1]])
             if not random_items.is_random_read(argv, ours, theirs, there):
                 self.fail(argv, ours, theirs)
         elif name in (b"SCAN", b"HSCAN", b"SSCAN") and is_list:
-            if argv[1 if name == b"SCAN" else 2] != b"0":  # a cursor is a place of its own in each
+            # A cursor means a different position in each server.
+            if argv[1 if name == b"SCAN" else 2] != b"0":
                 return ours, theirs
             self.compare_scans(argv, ours, theirs)
         elif name == b"DUMP" and isinstance(ours, bytes) and isinstance(theirs, bytes):
@@ -341,7 +349,7 @@ class Pair:
         return ours, theirs
 
     def compare_watched(self, argv, rng):
-        """WATCH sees the command on both servers, or on neither."""
+        """Checks that the command trips WATCH on both servers, or on neither."""
         keys = [word for word in argv[1:] if word in ALL_KEYS]
         self.compare([b"WATCH", rng.choice(keys or ALL_KEYS)])
         replies = self.compare(argv)
@@ -358,7 +366,8 @@ class Pair:
         raise Difference(text[:4000])
 
     def compare_spop(self, argv):
-        """The other server loses what this one has chosen, and must have had it."""
+        """Removes from the other server the members that SPOP has chosen here, which it must have
+        had."""
         self.history.append(argv)
         size = self.theirs.call([b"SCARD"] + argv[1:2])
         ours = self.ours.call(argv)
@@ -375,7 +384,8 @@ class Pair:
         return ours, removed
 
     def compare_scans(self, argv, ours, theirs):
-        """Walks both to the end: the same keys or members, each at least once."""
+        """Scans both servers to the end.  They must return the same keys or members, each at least
+        once."""
         found = []
         at = 1 if argv[0].upper() == b"SCAN" else 2
         step = 2 if argv[0].upper() == b"HSCAN" else 1
@@ -389,7 +399,7 @@ class Pair:
             self.fail(argv, found[0], found[1])
 
     def exchange_dumps(self, argv, ours, theirs):
-        """Each restores what the other dumped; the values are compared by the commands to come."""
+        """Lets each server restore the other's dump.  Later commands compare the values."""
         key = argv[1]
         there = self.theirs.call([b"RESTORE", key, b"0", ours, b"REPLACE"])
         here = self.ours.call([b"RESTORE", key, b"0", theirs, b"REPLACE"])
@@ -398,7 +408,7 @@ class Pair:
         self.compare_value(key)
 
     def exchange_logs(self, key):
-        """A HyperLogLog goes from each server to the other, and says the same there."""
+        """Copies a HyperLogLog from each server to the other, where it must give the same count."""
         there, here = self.theirs.call([b"GET", key]), self.ours.call([b"GET", key])
         if here is not None and there is not None:
             self.theirs.call([b"SET", key, here, b"KEEPTTL"])
@@ -447,12 +457,14 @@ def run(pair, seed, commands, has_databases):
         argv = between_databases(generator) if is_between else generator.next()
         if random_newer.is_left_out(pair.witness, argv):
             argv = [b"DBSIZE"]
-        is_watched = has_databases and number % 3 == 0  # only a server has connections
+        # Only a server has connections that can watch keys.
+        is_watched = has_databases and number % 3 == 0
         ours, _ = pair.compare_watched(argv, generator.rng) if is_watched else pair.compare(argv)
         kind = (argv[0].upper(), "error" if isinstance(ours, wire.Error) else "ok")
         counts[kind] = counts.get(kind, 0) + 1
         if argv[0].upper() in (b"SETBIT", b"BITFIELD"):
-            pair.ask([b"APPEND"] + argv[1:2] + [b""])  # Redis makes it raw even if no bit changes
+            # Redis makes the encoding raw even if no bit changes.
+            pair.ask([b"APPEND"] + argv[1:2] + [b""])
         if number % ROUND_COMMANDS == 0:
             pair.compare_all()
     for number in range(DATABASES if has_databases else 0):

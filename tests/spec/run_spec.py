@@ -39,7 +39,8 @@ class Tally:
     def __init__(self):
         self.ran = set()
         self.failed = set()
-        self.skipped = {}    # name -> why
+        # This maps the name of each skipped test to the reason.
+        self.skipped = {}
         self.shown = 0
 
     def add(self, name, ok, what):
@@ -68,7 +69,7 @@ def rows_of(paths):
 
 
 def in_process_program():
-    """Beside the server: build/<variant>/tests/services/spec_stdio_test."""
+    """Returns the path of spec_stdio_test in the build folder of the server under test."""
     folder = os.path.dirname(harness.MINIDB)
     if os.path.basename(folder) == "build":
         folder = os.path.join(folder, "release")
@@ -77,7 +78,7 @@ def in_process_program():
 
 
 def witness(server):
-    """A real server as a target."""
+    """Returns a target for a real Redis or Valkey, against which the tables are checked."""
     port, text = server.port, subprocess.check_output([server.program, "--version"], text=True)
     version = tuple(int(part) for part in re.search(r"v=(\d+)\.(\d+)\.(\d+)", text).groups())
     if text.startswith("Valkey"):
@@ -100,8 +101,9 @@ def with_each_witness(skipped, compare):
 # ── running rows ────────────────────────────────────────────────────────────────────────────────
 
 def run_scene(scene, target, protocol, tally, label):
-    """Time can be moved in-process only: elsewhere a scene ends where it would have to be.  So it
-    does where keys of several groups are refused: what follows builds on that row."""
+    """Runs a scene's rows against a target.  The scene ends early at a row that advances time,
+    unless the target is in-process.  It also ends where keys of several groups are refused, because
+    later rows build on that one."""
     connection = None
     try:
         connection = target.connect(protocol)
@@ -175,7 +177,8 @@ class ClusterNode(wire.Tcp):
 
 
 def run_cluster(paths, protocols, tally):
-    """Each protocol over another node: every node takes every command."""
+    """Runs the tables on a cluster.  Each protocol uses another node, since every node takes every
+    command."""
     with cluster.Cluster(3) as three:
         for path, protocol in itertools.product(paths, protocols):
             node = three.nodes[PROTOCOLS.index(protocol)]
@@ -185,7 +188,8 @@ def run_cluster(paths, protocols, tally):
 
 
 def run_redis(paths, protocols, tally):
-    """With all of them there, only rows that are tagged [minidb] may lack a witness."""
+    """Runs the tables against the real servers.  When all are installed, every row has to apply to
+    one of them, unless it is tagged [minidb] or [json]."""
     missing, targets = {}, []
 
     def compare(name, target):
@@ -204,7 +208,7 @@ def run_redis(paths, protocols, tally):
 # ── coverage ────────────────────────────────────────────────────────────────────────────────────
 
 def table_commands():
-    """The names in table.def: commands, and "parent|name" for subcommands."""
+    """Returns the names in table.def: commands, and "parent|name" for subcommands."""
     text = ""
     for path in sorted(glob.glob(os.path.join(HERE, "../../src/*/*/*commands.def"))):
         with open(path, encoding="utf-8") as file:
@@ -216,7 +220,7 @@ def table_commands():
 
 
 def check_coverage(paths, tally):
-    """Every command and subcommand has a row."""
+    """Checks that every command and subcommand has a row."""
     seen = set()
     for row in rows_of(paths):
         words = [word.decode("utf-8", "replace").lower() for word in row.argv[:2]]

@@ -17,7 +17,8 @@ class Row:
     line: int
     text: str
     tags: list
-    argv: list             # bytes; empty for "@advance"
+    # These are the command's words as bytes.  The row "@advance" has none.
+    argv: list
     advance_ms: int = None
     expected: object = None
 
@@ -35,7 +36,7 @@ ESCAPES = {"n": b"\n", "r": b"\r", "t": b"\t", "b": b"\b", "a": b"\a", "0": b"\0
 
 
 def unquote(text, at):
-    """text[at] is a quote: returns (bytes, position after the closing one)."""
+    """Parses the quoted string at text[at], and returns its bytes and the position behind it."""
     if text[at] == "'":
         end = text.index("'", at + 1)
         return text[at + 1:end].encode(), end + 1
@@ -68,7 +69,7 @@ def split_row(text):
 
 
 def command_words(text):
-    """Words as in redis-cli; word*N repeats a quoted word: "ab"*1000."""
+    """Splits a command into words as redis-cli does.  A quoted word may be repeated: "ab"*1000."""
     words = []
     at = 0
     while at < len(text):
@@ -93,7 +94,9 @@ def command_words(text):
 
 @dataclass
 class Expect:
-    kind: str   # status bulk int nil error array map pairs named any string regex double bool
+    # The kinds are status, bulk, int, nil, error, array, map, pairs, named, any, string, regex,
+    # double and bool.
+    kind: str
     value: object = None
     is_ordered: bool = True
 
@@ -168,7 +171,8 @@ def parse_expectation(text):
     expected, at = parse_expected(text, 0)
     if text[at:].strip():
         if expected.kind == "status":
-            return Expect("status", text.encode())  # a status of several words
+            # This is a status of several words.
+            return Expect("status", text.encode())
         raise TableError(f"and what is {text[at:]!r}?")
     return expected
 

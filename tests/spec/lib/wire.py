@@ -149,24 +149,26 @@ class TcpConnection:
 
 
 def is_local(argv):
-    """These look at the node's own replicas, which follow their leaders."""
+    """Returns whether a command looks at the node's own replicas, which may lag behind their
+    leaders."""
     return argv[0].upper() in (b"INFO", b"STATS", b"MEMORY", b"DEBUG") or argv[-1].upper() == b"ANY"
 
 
 class Target:
-    """What both have."""
+    """The base class of what rows are run against: a server, or commands in a process."""
 
     kind = "minidb"
     has_virtual_time = False
-    is_member = False      # of a cluster
+    # This is true for a node of a cluster.
+    is_member = False
 
     def patience_s(self, _argv):
-        """How long a wrong reply may become right."""
+        """Returns how long a command is repeated while its reply is wrong."""
         return 0
 
 
 class Tcp(Target):
-    """A server on a port.  kind: "minidb" or "redis"; versions: of the latter, as
+    """A server on a port.  `kind` is "minidb" or "redis".  The latter has `versions` such as
     {"redis": (7, 2, 4), "valkey": (9, 1, 0)}."""
 
     def __init__(self, port, kind, versions=None):
@@ -175,7 +177,7 @@ class Tcp(Target):
         self.versions = versions or {}
 
     def is_at_least(self, *tags):
-        """True when any of them holds: "redis>=8.2", "valkey>=9"."""
+        """Returns whether any of the tags holds, such as "redis>=8.2" or "valkey>=9"."""
         pairs = (tag.split(">=") for tag in tags)
         return any(self.versions.get(name, ()) >= tuple(int(part) for part in version.split("."))
                    for name, version in pairs)
