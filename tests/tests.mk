@@ -156,14 +156,19 @@ LINT_C  := $(patsubst %,build/lint/%.clean,$(filter $(lint_changed) $(lint_turn)
 LINT_PY := $(call linted,'*.py')
 LINT_TYPED := $(filter-out tests/%,$(LINT_PY))
 LINT_SH := $(call linted,'*.sh' .ci/run 'dist/debian/*.post*' 'dist/debian/*.pre*')
+LINT_JS := $(call linted,'*.mjs')
 LINT_GO := $(if $(shell command -v gofmt),$(call linted,'*.go'))
 endif
-lint-files: $(LINT_C)
+lint-files: $(LINT_C) build/lint/page.js
 	@$(if $(LINT_PY),flake8 --max-line-length 100 $(LINT_PY))
 	@$(if $(LINT_TYPED),MYPYPATH=bench:tests/e2e mypy --no-error-summary --cache-dir build/lint/mypy \
-	  --strict --allow-untyped-calls --follow-imports silent $(LINT_TYPED))
+	  --strict --follow-imports silent $(LINT_TYPED))
 	@$(if $(LINT_SH),shellcheck $(LINT_SH))
 	@$(if $(LINT_GO),! gofmt -d $(LINT_GO) | grep .)
+	@build/node/node_modules/.bin/oxlint --deny-warnings --no-ignore $(LINT_JS) build/lint/page.js
+# The script of the status page, on the lines that it has there.
+build/lint/page.js: src/node/page.html
+	@mkdir -p $(@D); sed -n '/^<script>/,/^<\/script>/!s/.*//; s/^<\/\?script>//; p' $< >$@
 LINT_FLAGS := -std=gnu23 -D_GNU_SOURCE $(LIB_CFLAGS) -Iinclude -Isrc -Itests/unit -Itests/sim -Itests
 # The analyzer follows paths in full depth for what is about to be committed, and in a soak.
 LINT_DEPTH := $(if $(CHANGED)$(SOAK),,-Xclang -analyzer-config -Xclang max-nodes=4000)
