@@ -62,7 +62,8 @@ endif
 # The code of tests takes longer to compile than to run: hence -Og -g1.  See also tests/tests.mk.
 VARIANT     ?= release
 opt_debug   := -Og -g3 -DMINIDB_SLOW_CHECKS
-# -O3 gains nothing, and the hardening flags cost nothing that can be measured.
+# -O3 gains nothing.  These hardening flags, and -fstrict-flex-arrays, cost nothing that can be
+# measured.  -fhardened would also zero every local variable: a fifth more instructions for a SET.
 opt_release := -O2 -g -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3 -fstack-protector-strong -fstack-clash-protection $(hardening_$(CPU))
 opt_asan    := -Og -g1 -Wno-format-truncation -fsanitize=address,undefined -fno-sanitize-recover=all -DMINIDB_SLOW_CHECKS -DMINIDB_LIBC_MALLOC
 opt_tsan    := -O1 -g -fsanitize=thread -DMINIDB_LIBC_MALLOC
