@@ -11,7 +11,7 @@ test: what is there more is fine, what is missing or different is a loss.
     names      of CONFIG GET
     commands   arity, places of keys, the words that arguments may be; subcommands likewise
     replies    requests, and the shape of their answers: fields and types, first words of errors
-    exits      command lines and their exit statuses
+    exits      command lines, which may begin with variables, and their exit statuses
     feed       the lines of `minidb-cli changes`
     doctor     the fields of `minidb-cli doctor --json`, and the names of its checks
 """
@@ -37,7 +37,8 @@ VALUES: dict[str, list[str]] = {
     "seed": ["127.0.0.1:12002", "127.0.0.1:12002,127.0.0.1:12003"], "cluster-port": ["12002"],
     "announce-host": ["127.0.0.1"], "slot-port": ["12003"], "zone": ["west"],
     "cluster-secret": ["a long secret"], "weight": ["2"], "replication-factor": ["1", "7"],
-    "migrate-rate": ["0", "7"], "request-timeout": ["700"], "strong-reads": ["lease", "readindex"],
+    "migrate-rate": ["0", "7"], "request-timeout": ["700"],
+    "strong-reads": ["lease", "readindex", "local"],
     "heartbeat-ms": ["20"], "election-timeout-ms": ["500"], "appendonly": ["yes", "no"],
     "appendfsync": ["always", "everysec", "no"], "aof-segment-size": ["1mb", "65536"],
     "snapshot-log-size": ["0", "64k"], "recover": ["strict", "salvage"],
@@ -60,7 +61,7 @@ VALUES: dict[str, list[str]] = {
     "ordered-pipelines": ["yes"], "groups": ["auto", "4", "on-demand"],
     "sentinel-master-name": ["main"],
     "client-list": ["node", "cluster"], "rejoin": ["yes"], "auto-upgrade": ["yes"],
-    "initial-cluster-version": ["0.2", "0.3", "0.4", "0.5", "0.6", "0.7"],
+    "initial-cluster-version": ["0.2", "0.3", "0.4", "0.5", "0.6", "0.7", "0.8"],
     "aclfile": ["/dev/null"], "acl-rescue": ["yes"],
     "acl-pubsub-default": ["resetchannels", "allchannels"], "acllog-max-len": ["9"],
     "tls-port": ["0"], "tls-auth-clients": ["yes", "no", "optional"],
@@ -96,6 +97,10 @@ VALUES: dict[str, list[str]] = {
     # since 0.7.0
     "together": ["bull:* queue:*,queues"], "readonly-stale-reads": ["yes"],
     "close-on-timeout": ["yes"], "request-margin": ["0", "64mb"],
+    # since 0.8.0
+    "databases": ["16", "4096"], "manual-url": ["https://docs.test/minidb"],
+    "metrics-name-clients": ["yes"], "unixsocket": ["minidb.sock"], "unixsocketperm": ["770"],
+    "unixsocketgroup": ["0"],
 }
 ALIASES = ("bind", "dir", "loglevel", "logfile")       # of the file and of CONFIG alone
 
@@ -144,6 +149,24 @@ REQUESTS = [
     # since 0.7.0; the repeated request is spelled differently, because replies are kept by its text
     "CLUSTER SPANNING", "EVAL return(redis.call('FT._LIST')) 0", "ONCE me 1 RENAME late later",
     "SET late v", "once me 1 RENAME late later", "ONCE me 1 INCR late",
+    # since 0.8.0
+    "CF.RESERVE cf 64", "CF.RESERVE cf 64", "CF.ADD cf a", "CF.ADDNX cf a", "CF.INSERT cf ITEMS b",
+    "CF.MEXISTS cf a c", "CF.COUNT cf a", "CF.DEL cf a", "CF.COMPACT cf", "CF.INFO cf",
+    "CF.INFO none", "CMS.INITBYDIM cms 9 2", "CMS.INCRBY cms a 2", "CMS.QUERY cms a",
+    "CMS.MERGE cms 1 cms", "CMS.INFO cms", "CMS.QUERY none a", "TOPK.RESERVE top 1",
+    "TOPK.ADD top a", "TOPK.INCRBY top b 9", "TOPK.QUERY top b", "TOPK.COUNT top b",
+    "TOPK.LIST top", "TOPK.INFO top", "TOPK.LIST none", "TDIGEST.CREATE td", "TDIGEST.ADD td 1 2.5",
+    "TDIGEST.QUANTILE td 0.5", "TDIGEST.CDF td 2", "TDIGEST.RANK td 2", "TDIGEST.BYRANK td 0",
+    "TDIGEST.MIN td", "TDIGEST.TRIMMED_MEAN td 0 1", "TDIGEST.MERGE td2 1 td", "TDIGEST.INFO td",
+    "TDIGEST.ADD td x", "TDIGEST.RESET td", "TS.CREATE ts LABELS l v", "TS.CREATE ts2",
+    "TS.CREATERULE ts ts2 AGGREGATION avg 10", "TS.ADD ts 1 1.5", "TS.ADD ts 1 2",
+    "TS.MADD ts 2 2 ts 11 3", "TS.INCRBY ts 1 TIMESTAMP 12", "TS.GET ts", "TS.GET ts2 LATEST",
+    "TS.RANGE ts - +", "TS.REVRANGE ts - + AGGREGATION min,max 10", "TS.INFO ts", "TS.INFO ts2",
+    "TS.QUERYINDEX l=v", "TS.QUERYINDEX l!=v", "TS.MGET WITHLABELS FILTER l=v",
+    "TS.MRANGE - + FILTER l=v", "TS.MREVRANGE - + FILTER l=v GROUPBY l REDUCE max", "RENAME ts ts3",
+    "TS.DEL ts 1 1", "TS.ALTER ts RETENTION 99", "TS.DELETERULE ts ts2", "TS.GET none",
+    "TOPCLIENTS", "TOPCLIENTS 1 BY BYTES", "CLUSTER FORCE", "CONFIG SET CLUSTER databases 17",
+    "SELECT 16", "SELECT 4096", "SELECT 0",
     # INFO may list a dropped index for a moment.  With one that stays, it always has such a line.
     "FT.CREATE stays PREFIX 1 h SCHEMA f TAG", "FT.SEARCH stays *",
     # errors
@@ -209,10 +232,17 @@ EXITS = [
     ["minidb-cli", "PORT", "doctor"], ["minidb-cli", "PORT", "doctor", "--report", "report"],
     ["minidb-cli", "PORT", "doctor", "--skip", "nosuch"],
     ["minidb-cli", "PORT", "restore", "--with-settings", "--with-users", "--replace", "local"],
+    # since 0.8.0
+    ["minidb-cli", "help", "--help"], ["minidb-cli", "PORT", "--no-tls", "PING"],
+    ["minidb-cli", "-s", "nosuch.sock", "PING"], ["minidb-cli", "PORT", "-n", "4095", "PING"],
+    ["minidb", "--check-config", "renamed.conf"],
+    ["MINIDBCLI_HOST=127.0.0.1", "MINIDBCLI_PORT=PORT", "minidb-cli", "PING"],
+    ["MINIDBCLI_PORT=1", "MINIDBCLI_TLS=yes", "minidb-cli", "PORT", "--no-tls", "PING"],
+    ["MINIDBCLI_SOCKET=nosuch.sock", "MINIDBCLI_PORT=PORT", "minidb-cli", "PING"],
 ]
 CHECKS = """node-down damage few-nodes few-replicas zones seed clocks leases durability disk backup
     secret tls-clients tls-nodes certificate password users chaos maxmemory maxclients redeliver
-    eviction split options-differ upgrade metrics""".split()
+    eviction split options-differ upgrade metrics room include""".split()
 
 
 # ── shapes ──────────────────────────────────────────────────────────────────────────────────────
@@ -388,9 +418,13 @@ def exits(port: int) -> dict[str, int]:
                 with open(os.path.join(folder, "bad", name), "r+b") as file:
                     file.seek(100)
                     file.write(b"damage")
+        with open(os.path.join(folder, "renamed.conf"), "w", encoding="ascii") as conf:
+            conf.write('rename-command KEYS LISTKEYS\nrename-command FLUSHALL ""\n')
         for words in EXITS:
-            line = [str(port) if word == "PORT" else word for word in words]
-            found[" ".join(words)] = run(*line, folder=folder).returncode
+            line = [re.sub(r"\bPORT$", str(port), word) for word in words]
+            settings = list(itertools.takewhile(lambda word: "=" in word, line))
+            found[" ".join(words)] = run(*line[len(settings):], folder=folder,
+                                         env=dict(one.split("=") for one in settings)).returncode
     return found
 
 
@@ -426,7 +460,8 @@ def of_cluster() -> dict:
                         "CLUSTER DRAIN n1", "CLUSTER FORGET n1", "CLUSTER FORGET none",
                         "CLUSTER MEET 127.0.0.1 1", "CONFIG SET CLUSTER nosuch 1",
                         "CONFIG SET CLUSTER independent cache:*", "CONFIG GET CLUSTER *",
-                        "CLUSTER SPANNING"):
+                        "CLUSTER SPANNING", "CONFIG SET CLUSTER databases 17", "TOPCLIENTS",
+                        "CONFIG SET CLUSTER replication-factor 3 FORCE"):
             line = {"type": "CLIENT", "args": request.split()}
             found[request] = answer_shape(nodes[0].json(line))
         found["slot port"] = on_slot_port(nodes)

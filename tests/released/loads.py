@@ -1,9 +1,9 @@
 """loads.py - what releases have written into their data directories beside strings (write.py):
 every command on collections, databases and transactions, since 0.3.0 scripts, users and long
 strings, since 0.4.0 long elements and rules for databases, since 0.5.0 documents, Bloom filters
-and indexes, since 0.6.0 aliases, narrow numbers and pops with `redeliver`, and since 0.7.0 failed
-requests and more logged reads.  The keys of a load share a tag, except for those that are to lie in
-several groups."""
+and indexes, since 0.6.0 aliases, narrow numbers and pops with `redeliver`, since 0.7.0 failed
+requests and more logged reads, and since 0.8.0 sketches, time series and databases above 15.  The
+keys of a load share a tag, except for those that are to lie in several groups."""
 
 import hashlib
 import json
@@ -89,6 +89,35 @@ FILTERS = """
     BF.INSERT @bf2 CAPACITY 50 ERROR 0.1 NONSCALING ITEMS 1 2 3; BF.ADD @bf3 1
     BF.INSERT @valkeys TIGHTENING 0.8 ITEMS 1 2 3"""
 ITEMS = range(300)                     # that filters are asked for; the first third is added
+SKETCHES = """
+    CF.RESERVE @cf 32 BUCKETSIZE 4 MAXITERATIONS 9 EXPANSION 2; CF.ADD @cf 0; CF.ADDNX @cf 1
+    CF.INSERT @cf2 CAPACITY 8 ITEMS 1 2 3 3 4 5 6 7 8 9 10 11; CF.INSERTNX @cf2 NOCREATE ITEMS 3 12
+    CF.DEL @cf2 3; CF.COMPACT @cf2; CF.RESERVE @cf3 64 EXPANSION 0; CF.ADD @cf4 1
+    CMS.INITBYDIM @cms 20 3; CMS.INITBYDIM @cms2 20 3; CMS.INITBYPROB @cms3 0.01 0.002
+    CMS.INCRBY @cms 1 5 2 7; CMS.INCRBY @cms2 2 1 3 900; CMS.INCRBY @cms3 4 4294967294
+    CMS.MERGE @cms2 2 @cms @cms2 WEIGHTS 2 3
+    TOPK.RESERVE @top 5 6 3 0.93; TOPK.ADD @top 1 2 2 3; TOPK.INCRBY @top 4 30 5 2
+    TOPK.RESERVE @top2 3
+    TDIGEST.CREATE @td COMPRESSION 10; TDIGEST.CREATE @td2; TDIGEST.ADD @td2 9 8; TDIGEST.RESET @td2
+    TDIGEST.ADD @td2 0.1 -2.5 1e300 1e-300; TDIGEST.ADD @td 7; TDIGEST.CREATE @td3
+    TDIGEST.MERGE @td4 2 @td @td2 COMPRESSION 20; COPY @top @topcopy"""
+SERIES = """
+    TS.CREATE @ts RETENTION 9000000 ENCODING UNCOMPRESSED CHUNK_SIZE 128 LABELS kind plain
+    TS.ADD @ts 10 1.5; TS.MADD @ts 30 -0.1 @ts 20 1e300 @ts 40 nan @ts 50 7; TS.DEL @ts 45 55
+    TS.ADD @ts 10 2 ON_DUPLICATE SUM; TS.ALTER @ts DUPLICATE_POLICY MAX LABELS kind altered é ü
+    TS.ADD @ts2 * 1 LABELS kind clock; TS.INCRBY @ts3 0.1 TIMESTAMP 5 LABELS kind plain
+    TS.DECRBY @ts3 0.3 TIMESTAMP 6; TS.CREATE @ts4 DUPLICATE_POLICY LAST IGNORE 5 0.5
+    TS.MADD @ts4 1 1 @ts4 2 1.25 @ts4 3 2; TS.CREATE @ts5 RETENTION 10; TS.MADD @ts5 1 1 @ts5 99 2
+    TS.CREATE @ts6; TS.CREATERULE @ts3 @ts6 AGGREGATION sum 10; TS.DELETERULE @ts3 @ts6
+    TS.CREATE @ts7; TS.CREATERULE @ts4 @ts7 AGGREGATION sum 10; DEL @ts7"""
+# A source has a rule for each, whose destination is named after it.
+AGGREGATORS = ("avg", "sum", "min", "max", "range", "count", "first", "last", "std.p", "std.s",
+               "var.p", "var.s", "twa", "countnan", "countall")
+BUCKET_MS = 1000
+LABEL_FILTERS = ("kind=plain", "kind=(source,altered) é=", "kind=bucket of!=avg", "é=ü")
+DATABASES = 1025                       # the setting `databases`
+HIGH_DATABASES = (16, 256, 1024)       # those above 15 that get keys
+MANY_ARGUMENTS = 1 << 20               # a request had at most so many before cluster version 0.8
 FIELDS = ("{0}name AS name TEXT WEIGHT 2 {0}kind AS kind TAG {0}n AS n NUMERIC SORTABLE "
           "{0}place AS place GEO {0}v AS v VECTOR {1} 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2")
 # Indexes with such vectors are named after them.  The letters are those of struct.pack.
@@ -100,6 +129,7 @@ ALIASES = ("alias", "moved", "deleted")
 # It writes a key that it was not given, and picks a member at random.
 SCRIPT = """redis.call('SADD', KEYS[1], 'a', 'b', 'c') redis.call('SPOP', KEYS[1])
 return redis.call('INCRBY', ARGV[1], 3)"""
+DICE = "return redis.call('RPUSH', KEYS[1], math.random(1000000), math.random(1000000))"
 ECHO = "return ARGV[1]"
 LIBRARY = """#!lua name=@
 redis.register_function('@_push', function(keys, args)
@@ -149,6 +179,67 @@ def modules(p: str) -> Iterator[tuple]:
     yield "BF.MADD", f"{{{p}}}:bf", *ITEMS[:len(ITEMS) // 3]
 
 
+def sketches(p: str) -> Iterator[tuple]:
+    """The filter grows layers, the top-k decays, and the t-digest ends with both centroids and
+    unmerged values.  The large sketches have pages that are not allocated."""
+    yield from commands_of(p, SKETCHES)
+    added = ITEMS[:len(ITEMS) // 3]
+    counts = [word for i in added for word in (i, i * 37 % 50 + 1)]
+    yield "CF.INSERT", f"{{{p}}}:cf", "ITEMS", *added
+    yield "TOPK.INCRBY", f"{{{p}}}:top", *counts
+    yield "TDIGEST.ADD", f"{{{p}}}:td", *(i * 7919 % 1000 / 7 for i in range(LARGE))
+    yield "TDIGEST.ADD", f"{{{p}}}:td", 0.25, 99
+    yield "CF.INSERT", f"{{{p}}}:large:cf", "CAPACITY", 200_000, "ITEMS", *ITEMS[:9]
+    yield "CMS.INITBYDIM", f"{{{p}}}:large:cms", 20_000, 3
+    yield "CMS.INCRBY", f"{{{p}}}:large:cms", *counts[:8]
+    yield "TDIGEST.MERGE", f"{p}:merged:td", 2, f"{{{p}}}:td", f"{{{p}}}:td4"
+
+
+def series(p: str) -> Iterator[tuple]:
+    """The source has several chunks, and ends with an open bucket for each rule.  Only the
+    destination of its first rule shares its tag."""
+    yield from commands_of(p, SERIES)
+    source = f"{{{p}}}:source"
+    yield "TS.CREATE", source, "DUPLICATE_POLICY", "LAST", "LABELS", "kind", "source"
+    for number, (name, key) in enumerate(destinations(p).items()):
+        yield "TS.CREATE", key, "LABELS", "kind", "bucket", "of", name
+        yield "TS.CREATERULE", source, key, "AGGREGATION", name, BUCKET_MS, number % 2 * 300
+    # The first half has few decimal places, and the second half uses all digits.
+    yield "TS.MADD", *(word for i in range(LARGE) for word in (
+        source, i * 10 + i % 3, i % 40 / (4 if i < LARGE // 2 else 7)))
+    yield "TS.ADD", source, 1505, "nan"
+    yield "TS.ADD", source, 2505, -3.25
+    yield "TS.DEL", source, 3100, 3400
+
+
+def destinations(p: str) -> dict[str, str]:
+    """The key that gets the buckets of each aggregator."""
+    return {name: f"{{{p}}}:{name}" if name == AGGREGATORS[0] else f"{p}:bucket:{name}"
+            for name in AGGREGATORS}
+
+
+def whole_series(p: str) -> Iterator[tuple]:
+    """Series that come into being in one piece.  Release 0.8.0 cannot restore a continuous backup
+    that has followed these writes."""
+    yield "MULTI",
+    yield "TS.CREATE", f"{p}:whole", "LABELS", "kind", "plain"
+    yield "TS.ADD", f"{p}:whole", 1, 0.5
+    yield "TS.ADD", f"{p}:whole:added", 2, 1.5
+    yield "EXEC",
+    yield "COPY", f"{{{p}}}:ts", f"{p}:whole:copied"
+    yield "COPY", f"{{{p}}}:source", f"{{{p}}}:whole:halves"
+    yield "RENAME", f"{p}:whole:added", f"{p}:whole:renamed"
+
+
+def high_databases(p: str) -> Iterator[tuple]:
+    first, second, last = HIGH_DATABASES
+    yield from commands_of(p, f"""
+        SET @up v; MOVE @up {second}; SELECT {last - 1}; MSET {p}:1 v {p}:2 v {p}:3 v; FLUSHDB
+        SELECT {first}; SET @high v EXAT {FAR_S}; HSET @h in {first}; COPY @h @h DB {last}
+        TS.ADD @ts 1 2 LABELS kind plain; CF.ADD @cf 1; SET @down v; MOVE @down 15
+        SELECT {second}; MSET {p}:high:1 v {p}:high:2 w; SELECT 0""")
+
+
 def indexes(p: str) -> Iterator[tuple]:
     german = "LANGUAGE german STOPWORDS 1 der"
     for name, more in (("hashes", german), ("dropped", ""), ("gone", "")):
@@ -185,6 +276,7 @@ def scripts(p: str) -> Iterator[tuple]:
     yield "SCRIPT", "LOAD", SCRIPT
     yield "EVALSHA", digest(SCRIPT), 1, f"{p}:script:set", f"{p}:script:count"
     yield "SCRIPT", "LOAD", f"{ECHO} --{p}"
+    yield "EVAL", DICE, 1, f"{p}:script:dice"
     yield "SCRIPT", "TOUCH", digest(SCRIPT)
     yield "FUNCTION", "LOAD", LIBRARY.replace("@", f"gone_{p}")
     yield "FUNCTION", "DELETE", f"gone_{p}"
@@ -195,6 +287,8 @@ def scripts(p: str) -> Iterator[tuple]:
 def users(p: str) -> Iterator[tuple]:
     yield ("ACL", "SETUSER", p, "on", f">secret-{p}", f"~{p}:*", "%R~shared:*", "&news.*", "+@read",
            "+set", "(~other:* +del)")
+    yield ("ACL", "SETUSER", f"high-{p}", "on", "nopass", "~*", "+@all", "-@timeseries",
+           "-cf.exists", f"db=0,{HIGH_DATABASES[1]}")
     yield "ACL", "SETUSER", f"db-{p}", "on", "nopass", "~*", "+@all", "db=0,3"
     yield "ACL", "SETUSER", f"gone-{p}", "on", "nopass"
     yield "ACL", "DELUSER", f"gone-{p}"
@@ -220,6 +314,13 @@ def across(p: str) -> Iterator[tuple]:
     yield "XADD", f"{{{p}}}:y", "6-0", "a", 6
     yield "JSON.SET", f"{{{p}}}:large:j", "$.rows[20].o.v", '"changed"'
     yield "BF.ADD", f"{{{p}}}:bf", ITEMS[-1]
+    yield "CF.ADD", f"{{{p}}}:large:cf", ITEMS[-1]
+    yield "CF.DEL", f"{{{p}}}:cf", 7
+    yield "CMS.INCRBY", f"{{{p}}}:large:cms", ITEMS[-1], 3
+    yield "TOPK.INCRBY", f"{{{p}}}:top", ITEMS[-1], 80
+    yield "TDIGEST.ADD", f"{{{p}}}:td", 1.125
+    yield "TS.ADD", f"{{{p}}}:source", LARGE * 10 + 500, 0.1
+    yield "EVAL", DICE, 1, f"{p}:script:dice"
     yield "EXPIREAT", f"{{{p}}}:large:s", FAR_S
     yield "RENAME", f"{{{p}}}:hcopy", f"{{{p}}}:hmoved"
     yield "EXEC",
@@ -256,10 +357,16 @@ def long_values(p: str) -> Iterator[tuple]:
     yield "SET", f"{p}:long", b"0123456789abcdef" * (LONG_BYTES // 16)
     yield "SETRANGE", f"{p}:long", LONG_BYTES - 3, "longer"
     yield "RPUSH", f"{p}:long:l", "first", b"e" * LONG_BYTES, "last"
+    yield "SADD", f"{p}:long:request", *["a"] * MANY_ARGUMENTS, "last"
 
 
-def again(p: str) -> Iterator[tuple]:
-    """Changes of what an earlier load left, which may lie in a snapshot by now."""
+def again(p: str, turn: int) -> Iterator[tuple]:
+    """Changes of what an earlier load left, which may lie in a snapshot by now.  Each turn closes
+    the open buckets of the source."""
+    yield from commands_of(p, f"""
+        CF.ADD @cf {100 + turn}; CMS.INCRBY @cms 1 {turn}; TOPK.INCRBY @top {100 + turn} 45
+        TDIGEST.ADD @td 0.{turn}; TS.ADD @source {10 + turn}400 0.{turn}
+        TS.ADD @source {10 + turn}600 7.7""")
     yield "SADD", f"{{{p}}}:numbers", 5, 95
     yield "SPOP", f"{{{p}}}:numbers"
     yield "SPOP", f"{{{p}}}:large:s", 10

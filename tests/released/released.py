@@ -9,6 +9,7 @@ Since 0.5.0 its members have saved their backlogs.
 Since 0.6.0 one lone node has values on disk, and the killed cluster has a pop that is not settled.
 Since 0.7.0 one lone node has families of keys, and so has a cluster that recovered from a power
 loss and has a backup.  The standby's applier has left its state.
+Since 0.8.0 a cluster has a member that is too small, and was stopped amid a forced split.
 contents.json says for each what a client read before the end.
 write.py made both; test_released_data.py opens copies with the build under test.
 
@@ -31,9 +32,10 @@ sys.path.insert(0, os.path.join(HERE, "..", "e2e"))
 
 import cluster                                                     # noqa: E402
 import wire                                                        # noqa: E402
-from loads import ALIASES, ECHO, ITEMS, QUERIES, digest, vector    # noqa: E402
+from loads import (ALIASES, ECHO, HIGH_DATABASES, ITEMS,           # noqa: E402
+                   LABEL_FILTERS, QUERIES, digest, vector)
 
-RELEASES = ("0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0")
+RELEASES = ("0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0")
 ARCHIVE, CONTENTS, INTERFACE = "data.tar.xz", "contents.json", "interface.json"
 
 FIRST_PORT = 11000           # of the members: below those that harness.py gives away
@@ -42,6 +44,20 @@ POLICIES = ("always", "everysec", "no")
 MEMBERS = 4                  # that are left at the end
 ACCOUNTS = [f"account:{i}" for i in range(32)]     # money moves within pairs of them
 HELD_QUEUE = "held:jobs:l"   # its first job is popped by a client that never reads it
+TOO_SMALL = ["--maxmemory", "1mb"]                 # for a member's share
+# Of each type, the command that describes a key, and those of its fields that are not about memory.
+DESCRIPTIONS = {
+    b"MBbloomCF": ("CF.INFO", b"Number of buckets", b"Number of filters", b"Bucket size",
+                   b"Number of items inserted", b"Number of items deleted", b"Expansion rate",
+                   b"Max iterations"),
+    b"CMSk-TYPE": ("CMS.INFO", b"width", b"depth", b"count"),
+    b"TopK-TYPE": ("TOPK.INFO", b"k", b"width", b"depth", b"decay"),
+    b"TDIS-TYPE": ("TDIGEST.INFO", b"Compression", b"Merged nodes", b"Unmerged nodes",
+                   b"Observations", b"Total compressions"),
+    b"TSDB-TYPE": ("TS.INFO", b"totalSamples", b"retentionTime", b"chunkSize", b"chunkType",
+                   b"duplicatePolicy", b"labels", b"sourceKey", b"rules", b"ignoreMaxTimeDiff",
+                   b"ignoreMaxValDiff"),
+}
 
 
 def path(release: str, name: str) -> str:
@@ -91,8 +107,30 @@ def read_stream(client: wire.Client, key: bytes) -> list:
     return found
 
 
+def read_sketch_or_series(client: wire.Client, key: bytes, kind: bytes) -> list:
+    """With LATEST, the destination of a rule also shows the open bucket of its source."""
+    describe, *names = DESCRIPTIONS[kind]
+    reads: dict[bytes, list[tuple]] = {
+        b"MBbloomCF": [("CF.MEXISTS", key, *ITEMS), ("CF.COUNT", key, 1)],
+        b"CMSk-TYPE": [("CMS.QUERY", key, *ITEMS)],
+        b"TopK-TYPE": [("TOPK.LIST", key, "WITHCOUNT"), ("TOPK.COUNT", key, *ITEMS)],
+        b"TDIS-TYPE": [("TDIGEST.QUANTILE", key, *(i / 50 for i in range(51)))],
+        b"TSDB-TYPE": [("TS.RANGE", key, "-", "+", "LATEST")]}
+    replies = client.pipeline([(describe, key), *reads[kind]])
+    if any(isinstance(one, wire.Error) for one in replies):
+        raise RuntimeError(f"{key!r}: {replies}")
+    info, *found = replies
+    if kind == b"TDIS-TYPE":
+        found = [float(value) for value in found[0]]
+    if kind == b"TSDB-TYPE":
+        found = [(time_ms, float(value)) for time_ms, value in found[0]]
+    return [*(info[info.index(name) + 1] for name in names), *found]
+
+
 def read_collection(client: wire.Client, key: bytes, kind: bytes) -> list:
     """In an order, and with numbers, that no later answer changes."""
+    if kind in DESCRIPTIONS:
+        return read_sketch_or_series(client, key, kind)
     if kind == b"hash":
         words = client.call("HGETALL", key)
         expiries = client.call("HPEXPIRETIME", key, "FIELDS", len(words) // 2, *words[::2])
@@ -126,7 +164,7 @@ def read_keys(client: wire.Client) -> dict[str, list]:
     """key -> [value, when it expires in ms or -1], of everything that this node finds.  "db3 " and
     the like stand before keys of other databases than 0."""
     found = {}
-    for database in range(15, -1, -1):
+    for database in (*HIGH_DATABASES, *range(15, -1, -1)):
         if client.call("SELECT", database) == b"OK":
             found.update(read_database(client, f"db{database} " if database else ""))
     return found
@@ -154,6 +192,12 @@ def read_indexes(client: wire.Client) -> dict[str, list]:
             for name in sorted(client.call("FT._LIST"))}
 
 
+def read_labels(client: wire.Client) -> dict[str, str]:
+    """The series that each of the LABEL_FILTERS finds."""
+    return {text: shown(b" ".join(client.call("TS.QUERYINDEX", *text.split())))
+            for text in LABEL_FILTERS}
+
+
 def read_aliases(client: wire.Client, loads: list[str]) -> dict[str, str | None]:
     """The index that each alias of these loads stands for."""
     infos = {f"{p}-{alias}": client.call("FT.INFO", f"{p}-{alias}")
@@ -176,6 +220,11 @@ def read_users(port: int, loads: list[str]) -> dict[str, list]:
                 answers = client.pipeline([("AUTH", f"db-{p}", "any"), ("SELECT", 3), ("SELECT", 4),
                                            ("SELECT", 0)])
                 found[f"db-{p}"] = [str(one).split()[0] for one in answers]
+            if f"high-{p}" in found["all"]:
+                answers = client.pipeline([
+                    ("AUTH", f"high-{p}", "any"), ("TS.GET", "none"), ("CF.EXISTS", "none", 1),
+                    ("CF.COUNT", "none", 1), *(("SELECT", n) for n in (*HIGH_DATABASES, 0))])
+                found[f"high-{p}"] = [str(one).split()[0] for one in answers]
     return found
 
 

@@ -123,23 +123,37 @@ def run(client: wire.Client, commands: list[tuple]) -> None:
             raise RuntimeError(f"{words[:3]}: {reply}")
 
 
-def copy_filter(client: wire.Client, source: str, target: str) -> None:
+def copy_filter(client: wire.Client, family: str, source: str, target: str) -> None:
     iterator = 0
     for _ in range(100):
-        iterator, chunk = client.call("BF.SCANDUMP", source, iterator)
+        iterator, chunk = client.call(f"{family}.SCANDUMP", source, iterator)
         if iterator == 0:
             return
-        run(client, [("BF.LOADCHUNK", target, iterator, chunk)])
+        run(client, [(f"{family}.LOADCHUNK", target, iterator, chunk)])
     raise RuntimeError(f"{source} has no end")
+
+
+def copy_dumps(client: wire.Client, p: str, *names: str) -> None:
+    for name in names:
+        dump = client.call("DUMP", f"{{{p}}}:{name}")
+        run(client, [("RESTORE", f"{p}:restored:{name}", 0, dump)])
+
+
+def add_databases(client: wire.Client) -> None:
+    if client.call("SELECT", loads.DATABASES - 1) != b"OK":
+        run(client, [("CONFIG", "SET", "CLUSTER", "databases", loads.DATABASES)])
+    harness.await_true("the node has the databases",
+                       lambda: client.call("SELECT", loads.DATABASES - 1) == b"OK")
+    run(client, [("SELECT", 0)])
 
 
 def is_complete(client: wire.Client) -> None:
     """The load has every command that writes, so that the log has every opcode."""
     every = {row[0].decode() for row in client.call("COMMAND") if b"write" in row[2]}
     sent = [*strings("x"), *keys("x"), *loads.collections("x"), *loads.scripts("x"),
-            *loads.modules("x"), *loads.indexes("x"),
+            *loads.modules("x"), *loads.indexes("x"), *loads.sketches("x"), *loads.series("x"),
             ("FLUSHALL",), ("FLUSHDB",), ("SWAPDB",), ("STANDBY",), ("BF.LOADCHUNK",),
-            ("REDELIVER",)]
+            ("REDELIVER",), ("CF.LOADCHUNK",), ("TS._STEP",)]      # an applier sends the last
     missing = every - {words[0].lower() for words in sent}
     if missing:
         raise RuntimeError(f"not in the load: {missing}")
@@ -179,8 +193,9 @@ def log_reads(nodes: cluster.Cluster) -> None:
 class Writer:
     """What one directory, or the members of one cluster, go through."""
 
-    def __init__(self, port: int) -> None:
+    def __init__(self, port: int, has_whole_series: bool = True) -> None:
         self.port = port
+        self.has_whole_series = has_whole_series
         self.sessions: list = []
         self.failures: list = []
         self.loads: list[str] = []
@@ -210,15 +225,29 @@ class Writer:
             self.failures.append([request, released.ask_json(self.port, request)["error"]])
             run(client, [remedy])
 
+    def write_series(self, client: wire.Client, p: str) -> None:
+        """A pipeline can be one commit, which then creates its series in one piece."""
+        if self.has_whole_series:
+            run(client, [*loads.series(p), *loads.whole_series(p)])
+            copy_dumps(client, p, "source")
+        else:
+            for command in loads.series(p):
+                run(client, [command])
+
     def load(self, p: str, has_long_values: bool = False) -> None:
         with wire.Client(self.port) as client:
             run(client, [*strings(p), *keys(p), *loads.collections(p), *loads.modules(p)])
-            copy_filter(client, f"{{{p}}}:bf", f"{p}:loaded")
+            add_databases(client)
+            run(client, [*loads.sketches(p), *loads.high_databases(p)])
+            self.write_series(client, p)
+            copy_filter(client, "BF", f"{{{p}}}:bf", f"{p}:loaded")
+            copy_filter(client, "CF", f"{{{p}}}:cf", f"{p}:loaded:cf")
+            copy_dumps(client, p, "cf", "cms", "top", "td")
             for command in (*loads.scripts(p), *loads.users(p), *loads.indexes(p), *loads.across(p),
                             *(loads.long_values(p) if has_long_values else ())):
                 run(client, [command])
             for earlier in self.loads:
-                run(client, [*again(earlier), *loads.again(earlier)])
+                run(client, [*again(earlier), *loads.again(earlier, len(self.loads))])
             self.number(p)
             self.fail(client, p)
             harness.await_true("short-lived keys are dropped by the log",
@@ -232,6 +261,7 @@ class Writer:
                     "failures": self.failures,
                     "catalog": released.read_catalog(client, every),
                     "indexes": released.read_indexes(client),
+                    "labels": released.read_labels(client),
                     "aliases": released.read_aliases(client, every),
                     "version": client.call("GETV", f"{self.loads[-1]}:plain")[1],
                     "users": released.read_users(self.port, every)}
@@ -277,12 +307,13 @@ def lone(directory: str, policy: str, how: signal.Signals, is_flushed: bool) -> 
             if policy == "no" and not client.call("DEBUG", "UNLOAD") > 0:
                 raise RuntimeError("no value has left memory")
             writer.load("c", has_long_values=is_flushed)
-            run(client, [("SWAPDB", 7, 8), *IMPORTED])
+            run(client, [("SWAPDB", 7, 8), ("SWAPDB", 3, loads.HIGH_DATABASES[1]), *IMPORTED])
             words = [word for pair in SETTINGS.items() for word in pair]
             if client.call("CONFIG", "SET", *words) != b"OK" or \
                     client.call("CONFIG", "REWRITE") != b"OK":
                 raise RuntimeError("the configuration was not written")
-            settings = client.call("CONFIG", "GET", "appendfsync", "redeliver", *SETTINGS)
+            settings = client.call("CONFIG", "GET", "appendfsync", "redeliver", "databases",
+                                   *SETTINGS)
         await_settled([server])
         contents = writer.contents()
         server.stop(how)
@@ -403,8 +434,31 @@ def families(directory: str) -> dict:
         log_reads(nodes)
         contents = writer.contents()
         keep_with_backup(nodes, directory)
-    settings = {"groups": "4", "independent": loads.INDEPENDENT}
+    settings = {"groups": "4", "independent": loads.INDEPENDENT,
+                "databases": str(loads.DATABASES)}
     return {"options": OPTIONS, "members": 3, "settings": settings, **contents}
+
+
+def no_room(directory: str) -> dict:
+    """Three nodes, and a fourth that is too small for any data.  The third is killed, so that a
+    forced split is still waiting when the others stop."""
+    with released.Members(3, *OPTIONS) as nodes:
+        writer = Writer(nodes[1].port)
+        regroup(nodes, "4", 4)
+        writer.load("a")
+        nodes.nodes.append(nodes.make_node(4))
+        nodes[3].options += released.TOO_SMALL
+        nodes[3].start()
+        cluster.await_true("n4 is undersized", lambda: all(
+            node.asked("NODES")[3]["membership"] == "UNDERSIZED" for node in nodes.nodes))
+        contents = writer.contents()
+        nodes[2].kill()
+        cluster.ask_until_node(nodes[1], "CONFIG", "SET", "CLUSTER", "groups", 8, "FORCE")
+        time.sleep(2)                          # the members write their meta files
+        if not all(nodes[i].asked("MIGRATE STATUS")["forced"] for i in (0, 1, 3)):
+            raise RuntimeError("the moves are no longer forced")
+        keep(nodes, directory)
+    return {"options": OPTIONS, "members": 4, "settings": {"groups": "8"}, **contents}
 
 
 def transfer(node: cluster.Node, number: int, done: list[int]) -> None:
@@ -462,7 +516,7 @@ def copies(directory: str) -> dict:
     os.mkdir(directory + "-standby")
     with released.Members(3, *OPTIONS, *KEPT_BACKLOG) as nodes, \
             harness.Server(*OPTIONS, directory=directory + "-standby") as standby:
-        writer = Writer(nodes[1].port)
+        writer = Writer(nodes[1].port, has_whole_series=False)
         regroup(nodes, "4", 4)
         writer.load("a")
         with following(writer.port, "backup", "--follow", backup) as backup_says, \
@@ -507,6 +561,7 @@ DIRECTORIES: dict[str, Callable[[str], dict]] = {
     "doubt": in_doubt,
     "copies": copies,
     "families": families,
+    "room": no_room,
 }
 
 

@@ -21,6 +21,7 @@ from test_continuous_backup import Follower
 
 sys.path.insert(0, os.path.join(harness.ROOT, "tests", "released"))
 
+import loads                                                       # noqa: E402
 import released                                                    # noqa: E402
 
 # Of the log: what was found is less than what had been written.
@@ -71,6 +72,8 @@ class DirectoryCase(harness.TestCase):
             self.assertEqual(released.read_indexes(client), was["indexes"])
         if "aliases" in was:
             self.assertEqual(released.read_aliases(client, was["loads"]), was["aliases"])
+        if "labels" in was:
+            self.assertEqual(released.read_labels(client), was["labels"])
 
     def members(self, name: str) -> cluster.Cluster:
         directory, was = self.unpack(name), self.contents[name]
@@ -137,7 +140,9 @@ class Cluster(DirectoryCase):
         self.opens("cluster")
 
     def opens(self, name: str) -> None:
-        nodes, was = self.members(name), self.contents[name]
+        self.runs_twice(self.members(name), self.contents[name])
+
+    def runs_twice(self, nodes: cluster.Cluster, was: dict) -> None:
         for options in (MOVED, ()):
             self.start(nodes, *was["options"], *options)
             self.is_whole(nodes, was)
@@ -285,13 +290,15 @@ class ClusterOfTheFifth(ClusterOfTheThird):
 
 class CopiesOfTheFifth(Copies):
     release = "0.5.0"
+    flushes = 1              # in a load
 
     def test_the_feed_and_the_backup_after_a_restart_of_all(self) -> None:
         """Both go on, from the backlog that the members have saved.  Once the release's base is a
         day old the backup also takes a new one, and the restore has to do without that."""
         port, was = self.restarted()[0].port, self.contents["copies"]
         feed = Feed(self, port, "--from", was["earlier"]["position"], "--match", "mark")
-        self.assertEqual(commands_of(feed.until("mark")), [["FLUSHDB"], ["SET", "mark", "c"]])
+        self.assertEqual(commands_of(feed.until("mark")),
+                         [["FLUSHDB"]] * self.flushes + [["SET", "mark", "c"]])
         with Follower(port, f"{self.folder}/copies/backup") as backup:
             backup.catches_up()
             backup.stop()
@@ -356,6 +363,51 @@ class CopiesOfTheSeventh(CopiesOfTheSixth):
             status, out, err = run(server.port, "import", "--follow", "--standby", "--state-dir",
                                    f"{directory}/applier", f"127.0.0.1:{source.port}")
             self.assertEqual(status, 3, out + err)
+
+
+class LoneOfTheEighth(Lone):
+    release = "0.8.0"
+
+
+class ClusterOfTheEighth(ClusterOfTheSeventh):
+    release = "0.8.0"
+
+    def test_a_backup_has_the_setting_databases(self) -> None:
+        """The target's number does not show that, since the keys alone raise it further."""
+        backup, was = os.path.join(self.unpack("families"), "backup"), self.contents["families"]
+        with harness.Server() as server:
+            status, out, err = run(server.port, "restore", backup)
+        self.assertEqual(status, 0, out + err)
+        self.assertIn(f'the setting databases "{was["settings"]["databases"]}"', out + err)
+
+    def test_open_buckets_are_closed_across_groups(self) -> None:
+        nodes, was = self.members("families"), self.contents["families"]
+        self.start(nodes, *was["options"], *MOVED)
+        with wire.Client(nodes[0].port) as client:
+            for p in was["loads"]:
+                # A closed bucket of `twa` also depends on the sample that closes it.
+                keys = [key for name, key in loads.destinations(p).items()
+                        if name not in ("twa", "countnan")]
+                gets = [("TS.GET", key) for key in keys]
+                opened = client.pipeline([(*words, "LATEST") for words in gets])
+                self.assertNotEqual(client.pipeline(gets), opened)
+                self.assertEqual(client.call("TS.ADD", f"{{{p}}}:source", 99_000, 1), 99_000)
+                self.assertEqual(client.pipeline(gets), opened)
+
+    def test_an_undersized_member_and_a_forced_split_are_remembered(self) -> None:
+        """A member that runs alone can only know what its own files say."""
+        nodes, was = self.members("room"), self.contents["room"]
+        nodes.options = [*was["options"], *MOVED]
+        nodes[0].start()
+        self.assertEqual(nodes[0].asked("NODES")[3]["membership"], "UNDERSIZED")
+        self.assertTrue(nodes[0].asked("MIGRATE STATUS")["forced"])
+        self.assertEqual(nodes[0].stop(), 0)
+        self.runs_twice(nodes, was)
+
+
+class CopiesOfTheEighth(CopiesOfTheSeventh):
+    release = "0.8.0"
+    flushes = 2
 
 
 if __name__ == "__main__":
