@@ -29,9 +29,10 @@ enum {
     VERSION_0_6 = 6,
     VERSION_0_7 = 7,
     VERSION_0_8 = 8,
+    VERSION_0_9 = 9,
     /* The oldest cluster version at which this program can run. */
     VERSION_OLDEST = VERSION_0_2,
-    VERSION_NEWEST = VERSION_0_8,
+    VERSION_NEWEST = VERSION_0_9,
     /* From this cluster version on, no command or option is refused for being too new. */
     VERSION_ALL_REQUESTS = VERSION_0_8,
     /* The highest version number that fits into a log entry. */

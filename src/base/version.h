@@ -3,7 +3,7 @@
  */
 #pragma once
 
-#define MINIDB_VERSION "0.8.0"
+#define MINIDB_VERSION "0.9.0"
 /* What libraries are told by default.  They switch on commands by it without asking: below 7.4
  * Redis OM drops the expiries of fields, and from 8.4 on RedisVL sends FT.HYBRID. */
 #define REDIS_COMPAT_VERSION "8.2.0"

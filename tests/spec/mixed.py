@@ -49,6 +49,7 @@ def spans_groups(reply):
 class Upgrade(harness.TestCase):
     def begin_with(self, release):
         self.old = builds.server(release)
+        self.may_add_databases = tuple(map(int, release.split("."))) >= (0, 8)
         self.nodes = cluster.Quick(3, "--partitions", "16", "--election-timeout-ms", "1000",
                                    "--request-timeout", "30000", "--appendfsync", "no")
         for node in self.nodes.nodes:
@@ -172,7 +173,9 @@ class Upgrade(harness.TestCase):
                 self.assertEqual(node.command("SAVE", timeout_s=60), "OK")
                 self.assertEqual(node.stop(), 0)
             node.program = program
-            node.options = ["--databases", "257"] if program == harness.MINIDB else []
+            # From 0.8 on the option acts at once, and the tables expect 16 databases.
+            is_asked = program == harness.MINIDB and not self.may_add_databases
+            node.options = ["--databases", "257"] if is_asked else []
             node.start()
             cluster.await_true("it has caught up", lambda: node.command("GET", "k", "ALL") is None)
         return step
@@ -193,7 +196,8 @@ class Upgrade(harness.TestCase):
             [builds.THIS, *releases], builds.version_of(releases[-1])))
         self.assertRegex(one.command("CLUSTER", "UPGRADE"),
                          f"ERR .* upgrade n2, n3 to minidb {builds.THIS}")
-        self.lacks_high_databases()
+        if not self.may_add_databases:
+            self.lacks_high_databases()
 
     def lacks_high_databases(self):
         """The leader's option asks for them, too."""
@@ -208,8 +212,10 @@ class Upgrade(harness.TestCase):
                 self.assertEqual(node.command(*words), "ERR DB index is out of range")
 
     def has_high_databases(self):
+        if self.may_add_databases:
+            cluster.ask_until(self.nodes, "CONFIG", "SET", "CLUSTER", "databases", 257)
         for node in self.nodes:
-            cluster.await_true("the option has raised the count",
+            cluster.await_true("the count has risen",
                                lambda: node.command("SELECT", 256) == "OK")
         self.assertEqual(self.nodes[1].command("SET", "high", 1), "OK")
         self.assertEqual(self.nodes[2].command("MOVE", "high", 256), 1)
@@ -258,6 +264,9 @@ class Upgrade(harness.TestCase):
 
     def test_from_0_6_in_one_step(self):
         self.in_one_step_from("0.6.0", seed=7)
+
+    def test_from_0_7_in_one_step(self):
+        self.in_one_step_from("0.7.0", seed=8)
 
     def in_one_step_from(self, release, seed, is_split=False):
         if why := builds.missing(release):
