@@ -1,4 +1,7 @@
-"""builds.py - the released programs, built from git's history and kept in ~/.cache/minidb."""
+"""builds.py - the released programs, built from git's history and kept in ~/.cache/minidb.
+
+With RELEASE_BEFORE=path in the environment, that program stands for the release before this build.
+"""
 
 import contextlib
 import fcntl
@@ -14,13 +17,21 @@ COMMITS = {"0.1.0": "8085b81", "0.2.0": "69aba6b", "0.3.0": "5e431ae", "0.4.0": 
            "0.5.0": "a0caaca8", "0.6.0": "46f4f351", "0.7.0": "3d09155f", "0.8.0": "795adb6c"}
 BEFORE = "0.8.0"             # the release before this build
 OLDEST = "0.2.0"             # the oldest that runs in one cluster with this build
+COMPILER = "gcc-12"          # that they were released with
 X86_ONLY = ("0.1.0", "0.2.0")
 # With RELEASE_TURN=number in the environment, only one of these is built and run.
 TAKING_TURNS = ("0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0")
 
 
+def named_program(release: str) -> str | None:
+    path = os.environ.get("RELEASE_BEFORE")
+    return os.path.abspath(path) if path and release == BEFORE else None
+
+
 def missing(release: str = BEFORE) -> str | None:
     """Why its tests are skipped; None: they run."""
+    if named_program(release):
+        return None
     turn = os.environ.get("RELEASE_TURN")
     if turn and release in TAKING_TURNS and release != TAKING_TURNS[int(turn) % len(TAKING_TURNS)]:
         return f"release {release} has its turn with another commit, and in make soak"
@@ -30,6 +41,8 @@ def missing(release: str = BEFORE) -> str | None:
                            capture_output=True, check=False)
     if found.returncode != 0 or not os.path.exists(os.path.join(ROOT, ".git")):
         return f"release {release} is built from git's history, which is not here"
+    if not shutil.which(COMPILER):
+        return f"release {release} is built with {COMPILER}, which is not installed"
     return None
 
 
@@ -65,7 +78,8 @@ def build(commit: str, program: str) -> None:
         sources = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True,
                                  check=True).stdout
         subprocess.run(["tar", "-x", "-C", folder], input=sources, check=True)
-        subprocess.run(["make", "-s", f"-j{os.cpu_count()}", "CFLAGS=-O0 -g0 -w", "build/minidb"],
+        subprocess.run(["make", "-s", f"-j{os.cpu_count()}", f"CC={COMPILER}", "CFLAGS=-O0 -g0 -w",
+                        "build/minidb"],
                        cwd=folder, env={"PATH": os.environ["PATH"]}, check=True)
         shutil.copy(os.path.join(folder, "build", "minidb"), program + ".new")
     os.rename(program + ".new", program)
@@ -73,7 +87,9 @@ def build(commit: str, program: str) -> None:
 
 def server(release: str = BEFORE) -> str:
     """Its path.  It is built when it is first asked for."""
-    folder = os.path.join(cache(), f"{COMMITS[release]}-{platform.machine()}")
+    if named := named_program(release):
+        return named
+    folder = os.path.join(cache(), f"{COMMITS[release]}-{platform.machine()}-{COMPILER}")
     program = os.path.join(folder, "minidb")
     os.makedirs(folder, exist_ok=True)
     with open(os.path.join(folder, "lock"), "w", encoding="ascii") as lock:
