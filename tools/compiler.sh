@@ -1,8 +1,8 @@
 #!/bin/bash
 # compiler.sh — which compiler builds minidb, and how a machine gets it.
 #
-#   compiler.sh name [CC ...]      the command to run: `gcc` means gcc-16 and `clang` means clang-22,
-#                                  where those are installed
+#   compiler.sh name [CC ...]      the command to run: `gcc` means gcc-16, and `clang` means
+#                                  clang-22, where those are installed
 #   compiler.sh check [CC ...]     fails with one line of advice unless that compiler is new enough
 #   compiler.sh install [PREFIX]   installs conda-forge's GCC as PREFIX/bin/gcc-16, with micromamba
 set -euo pipefail
@@ -22,18 +22,19 @@ name() {
 check() {
     local compiler gcc clang found
     read -ra compiler <<<"$(name "$@")"
-    read -r gcc clang < <("${compiler[@]}" -E -P - 2>/dev/null <<<"__GNUC__ __clang_major__") || true
-    if [[ ${clang:-} = [0-9]* ]]; then
+    found=$("${compiler[@]}" -E -P - 2>/dev/null <<<"__GNUC__ __clang_major__") || true
+    read -r gcc clang <<<"${found//$'\n'/ }"
+    if [[ $clang = [0-9]* ]]; then
         ((clang < clang_version)) || return 0
         found="is clang $clang (clang works from $clang_version on)"
-    elif [[ ${gcc:-} = [0-9]* ]]; then
+    elif [[ $gcc = [0-9]* ]]; then
         ((gcc < gcc_version)) || return 0
         found="is GCC $gcc"
     else
         found="does not run"
     fi
-    echo "minidb needs GCC $gcc_version or later, but $1 $found.  Install your system's package of" \
-        "GCC $gcc_version.  If it has none, like Debian 12, install micromamba and run" \
+    echo "minidb needs GCC $gcc_version or later, but $1 $found.  Install your system's package" \
+        "of GCC $gcc_version.  If it has none, like Debian 12, install micromamba and run" \
         "tools/deps.sh build.  See docs/start/INSTALL.md#the-compiler" >&2
     return 1
 }
