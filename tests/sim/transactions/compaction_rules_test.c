@@ -152,7 +152,7 @@ static void send_steady(struct life *life, struct client *client)
         break;
     case 5:
         SEND(client, COMPARISON, 0, COMPARISON_OF, key, life->sums);
-        /* fall through */
+        [[fallthrough]];
     default:
         SEND(client, ADD, time, "TS.ADD %s %u 1", key, time);
     }

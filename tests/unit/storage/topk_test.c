@@ -51,7 +51,8 @@ static void check_decay(double decay, uint32_t count, uint32_t trials)
         seen[bucket[0] == 7 ? bucket[1] : 0] += 1;
     }
     for (uint32_t i = 0; i <= COUNT_MAX; i++) {
-        CHECK(fabs(seen[i] - RUNS * chances[i]) <= 1 + 5 * sqrt(RUNS * chances[i]));
+        double expected = (double)RUNS * chances[i];
+        CHECK(fabs(seen[i] - expected) <= 1 + 5 * sqrt(expected));
     }
     sketch_free(sketch);
 }
