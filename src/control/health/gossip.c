@@ -388,24 +388,27 @@ static void advice_make(const struct cluster *cluster, struct membership_advice 
     (void)snprintf(out->version, sizeof(out->version), "%s", MINIDB_VERSION);
 }
 
-/* Memory changes all the time: an eighth more or less is news. */
-static bool is_news(const struct membership_advice *now, struct membership_advice before)
+/* Returns true if the advice has changed.  Memory changes all the time, so only a change of more
+ * than an eighth counts. */
+static bool is_news(const struct membership_advice *now, const struct membership_advice *before)
 {
-    uint64_t slack = before.memory_bytes / 8;
-    bool is_alike = now->memory_bytes + slack >= before.memory_bytes &&
-                    now->memory_bytes <= before.memory_bytes + slack;
-    before.memory_bytes = is_alike ? now->memory_bytes : before.memory_bytes;
-    return memcmp(now, &before, sizeof(before)) != 0;
+    uint64_t slack = before->memory_bytes / 8;
+    bool is_alike = now->memory_bytes + slack >= before->memory_bytes &&
+                    now->memory_bytes <= before->memory_bytes + slack;
+    return !is_alike || strcmp(now->host, before->host) != 0 ||
+           strcmp(now->version, before->version) != 0 ||
+           now->cluster_port != before->cluster_port || now->port != before->port ||
+           now->slot_port != before->slot_port || now->partitions_led != before->partitions_led ||
+           now->partitions_held != before->partitions_held;
 }
 
 static void advise(struct cluster *cluster, uint64_t now_ms)
 {
     struct gossip *gossip = cluster->gossip;
     struct membership_advice advice;
-    memset(&advice, 0, sizeof(advice)); /* it is compared as bytes */
     gossip->next_advise_ms = now_ms + ADVISE_MS;
     advice_make(cluster, &advice);
-    if (is_news(&advice, gossip->advice)) {
+    if (is_news(&advice, &gossip->advice)) {
         gossip->advice = advice;
         (void)step(cluster,
                    (struct membership_input){ .kind = MEMBERSHIP_ADVISE, .advice = &advice });
