@@ -50,7 +50,7 @@ struct client {
     uint32_t waiting; /* replies */
 };
 
-PRINTF(1, 2) static void fail(const char *format, ...)
+[[noreturn]] PRINTF(1, 2) static void fail(const char *format, ...)
 {
     va_list args;
     va_start(args, format);
@@ -223,6 +223,7 @@ int main(int argc, char **argv)
         fail("usage: cluster_load SLOT_PORT set|get all|one REQUESTS PIPELINE CONNECTIONS KEYS "
              "VALUE_BYTES");
     }
+    int port = (int)strtol(argv[1], NULL, 10);
     load.is_get = strcmp(argv[2], "get") == 0;
     bool is_one = strcmp(argv[3], "one") == 0;
     load.left = strtoull(argv[4], NULL, 10);
@@ -235,8 +236,8 @@ int main(int argc, char **argv)
     }
     load.value = malloc(load.value_bytes + 1);
     memset(load.value, 'x', load.value_bytes);
-    read_slots(&load, atoi(argv[1]));
+    read_slots(&load, port);
     spread_keys(&load, keys);
-    run(&load, connections, is_one ? node_at(&load, atoi(argv[1])) : NODES_MAX);
+    run(&load, connections, is_one ? node_at(&load, port) : NODES_MAX);
     return 0;
 }

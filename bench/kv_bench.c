@@ -45,13 +45,12 @@ static uint64_t clock_ns(void)
 static uint64_t resident_bytes(void)
 {
     FILE *file = fopen("/proc/self/statm", "r");
-    uint64_t total = 0;
-    uint64_t resident = 0;
-    if (file == NULL || fscanf(file, "%" SCNu64 " %" SCNu64, &total, &resident) != 2) {
+    char resident_pages[24];
+    if (file == NULL || fscanf(file, "%*s %23s", resident_pages) != 1) {
         exit(1);
     }
     (void)fclose(file);
-    return resident * (uint64_t)sysconf(_SC_PAGESIZE);
+    return strtoull(resident_pages, NULL, 10) * (uint64_t)sysconf(_SC_PAGESIZE);
 }
 
 static struct slice op_key(const struct op *op)

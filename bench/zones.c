@@ -128,11 +128,12 @@ int connect_slowly(int own, const struct sockaddr *address, socklen_t size)
     }
     struct sockaddr_in door = { .sin_family = AF_INET, .sin_addr = { htonl(INADDR_LOOPBACK) } };
     int listener = socket(AF_INET, SOCK_STREAM, 0);
-    demand(bind(listener, (struct sockaddr *)&door, sizeof(door)) == 0 &&
+    demand(listener >= 0 && bind(listener, (struct sockaddr *)&door, sizeof(door)) == 0 &&
            listen(listener, 1) == 0 &&
            getsockname(listener, (struct sockaddr *)&door, &(socklen_t){ sizeof(door) }) == 0);
     demand(syscall(SYS_connect, own, &door, sizeof(door)) == 0 || errno == EINPROGRESS);
     int near = accept(listener, NULL, NULL);
+    demand(near >= 0 && far >= 0);
     close(listener);
     carry_begin(dup(near), dup(far));
     carry_begin(far, near);

@@ -44,12 +44,12 @@ static struct asker ask_all(struct asks *asks, const struct command_ctx *ctx, st
     struct gather *gather = gather_nodes_new(&ask.asker, ctx->command, count, names, plan);
     struct asker own = { .kind = ASKER_NOBODY };
     for (uint32_t i = 0; i < count; i++) {
-        ask.node = nodes[i];
-        ask.name = names[i];
-        ask.asker = gather_part(gather, i, 0);
         if (nodes[i] == 0) {
-            own = ask.asker;
+            own = gather_part(gather, i, 0);
         } else {
+            ask.node = nodes[i];
+            ask.name = names[i];
+            ask.asker = gather_part(gather, i, 0);
             remote_admin_send(asks, &ask, now_ms);
         }
     }

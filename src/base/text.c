@@ -207,7 +207,7 @@ static int digits_by_library(double value, char *digits, int *out_point)
     }
     digits[0] = text[0];
     memcpy(digits + 1, text + 2, (size_t)count - 1);
-    *out_point = atoi(strchr(text, 'e') + 1) + 1;
+    *out_point = (int)strtol(strchr(text, 'e') + 1, NULL, 10) + 1;
     return count;
 }
 

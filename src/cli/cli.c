@@ -24,6 +24,7 @@
 #include "cli/doctor/doctor.h"
 #include "cli/verify/verify.h"
 
+#include "base/assert.h"
 #include "base/change_stream_position.h"
 #include "base/database_prefix.h"
 #include "base/duration.h"
@@ -224,9 +225,10 @@ static bool tls_option(struct options *options, const char *name, const char *va
     return value != NULL ? cli_tls_value(tls, name, value) : cli_tls_flag(tls, name);
 }
 
-/* Options without a value.  False: it is none of them. */
+/* Takes an option that has no value.  Returns false if there is none of that name. */
 static bool plain_option(struct options *options, const char *name)
 {
+    ASSERT(options != NULL);
     bool *flag = is_one_of(name, "--json", NULL)               ? &options->is_json
                  : is_one_of(name, "--raw", NULL)              ? &options->is_raw
                  : is_one_of(name, "--no-raw", NULL)           ? &options->is_tty
@@ -272,16 +274,18 @@ static bool plain_option(struct options *options, const char *name)
 static bool databases_parse(const char *text, struct database_set *out)
 {
     database_set_clear(out);
-    for (const char *end = text; end != NULL; text = end + 1) {
+    for (;;) {
         uint64_t number = 0;
-        end = strchr(text, ',');
-        size_t size = end != NULL ? (size_t)(end - text) : strlen(text);
+        size_t size = strcspn(text, ",");
         if (!text_to_u64(slice_make(text, size), &number) || number >= DATABASES_MAX) {
             return false;
         }
         database_set_add(out, number);
+        if (text[size] == '\0') {
+            return true;
+        }
+        text += size + 1;
     }
-    return true;
 }
 
 /* 0: taken; else the exit status. */
@@ -688,12 +692,11 @@ static int command_repeat(struct cli *cli, const struct options *options, const 
     return status;
 }
 
-/* All of it; false when it is too large. */
+/* Appends the rest of the file to `out`.  Returns false if that is too large. */
 static bool file_read(FILE *file, struct buffer *out)
 {
-    size_t size = 1;
-    while (size > 0 && out->size <= STDIN_BYTES_MAX) {
-        size = fread(buffer_reserve(out, 64 << 10), 1, 64 << 10, file);
+    while (!feof(file) && !ferror(file) && out->size <= STDIN_BYTES_MAX) {
+        size_t size = fread(buffer_reserve(out, 64 << 10), 1, 64 << 10, file);
         out->size += size;
     }
     return out->size <= STDIN_BYTES_MAX;

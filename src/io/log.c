@@ -303,7 +303,9 @@ void log_write(struct log *log, enum log_level level, const char *event,
 
 /* ── the ring ────────────────────────────────────────────────────────────────────────────────── */
 
-/* Under the mutex; last words look without it. */
+/* Moves the ring's head or tail.  The caller holds the mutex; the store is atomic because a dying
+ * process reads both without it. */
+/* NOLINTNEXTLINE(readability-non-const-parameter): the check does not see the builtin's store. */
 static void advance(uint64_t *at, size_t size)
 {
     __atomic_store_n(at, *at + size, __ATOMIC_RELEASE);
@@ -493,13 +495,13 @@ static uint64_t clock_now_ms(const struct log *log)
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
-void log_time_write(uint64_t now_ms, char out[LOG_TIME_BYTES])
+void log_time_write(uint64_t wall_ms, char out[LOG_TIME_BYTES])
 {
-    time_t seconds = (time_t)(now_ms / 1000);
+    time_t seconds = (time_t)(wall_ms / 1000);
     struct tm utc;
     (void)gmtime_r(&seconds, &utc);
     size_t size = strftime(out, LOG_TIME_BYTES, "%Y-%m-%dT%H:%M:%S", &utc);
-    uint32_t ms = (uint32_t)(now_ms % 1000);
+    uint32_t ms = (uint32_t)(wall_ms % 1000);
     out[size++] = '.';
     out[size++] = (char)('0' + ms / 100);
     out[size++] = (char)('0' + ms / 10 % 10);

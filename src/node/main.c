@@ -399,9 +399,10 @@ static int serve(struct config *config)
     struct log *log = NULL;
     int status = log_open(&options, &log);
     if (status < 0) {
-        (void)fprintf(stderr, "minidb: cannot open the log %s: %s\n", config->log_file,
-                      strerror(-status));
-        sandbox_explain(strerror(-status), config->log_file, /* is_file= */ true);
+        char error[128];
+        (void)snprintf(error, sizeof(error), "%s", strerror(-status));
+        (void)fprintf(stderr, "minidb: cannot open the log %s: %s\n", config->log_file, error);
+        sandbox_explain(error, config->log_file, /* is_file= */ true);
         io_tls_policy_release(&policy);
         io_free(io);
         return EXIT_FAILURE;

@@ -98,7 +98,7 @@ static bool peer_choose(const struct node *node, const struct destinations *othe
     uint64_t best = 0;
     for (uint32_t i = 0; i < others->count; i++) {
         const struct member *member = others->members[i];
-        uint32_t port = port_of(node, member, conn_port_kind(conn));
+        uint32_t port = port_of(node, member, conn_state(conn)->port_kind);
         uint64_t rank = (uint64_t)(strcmp(member->zone, node->config->zone) == 0) << 63 |
                         hash_key(host_of(conn_state(conn)->address), member->number) >> 1 | 1;
         bool fits = admin_client_uses(conn_state(conn), "redis-py") ? port == own_port : port != 0;
@@ -126,7 +126,7 @@ static bool endpoint_choose(const struct node *node, const struct destinations *
     const struct config *config = node->config;
     const char *option = config->moving_endpoint;
     uint32_t port = config_announce_port(
-        config, conn_port_kind(conn) == PORT_TLS ? config->tls_port : node_port(node));
+        config, conn_state(conn)->port_kind == PORT_TLS ? config->tls_port : node_port(node));
     bool is_auto = strcmp(option, "auto") == 0;
     if (client_redirect_names_peers(node)) {
         return (!is_auto || is_direct(config, conn)) && peer_choose(node, others, conn, port, out);

@@ -54,6 +54,7 @@ static void check_hello(struct slice line)
     enum peer_hello_result result =
         peer_hello_decode(slice_make(encoded, size), &again, error, sizeof(error));
     ASSERT(result == PEER_HELLO_OK);
+    /* NOLINTNEXTLINE(bugprone-suspicious-memory-comparison): the decoder zeroes the padding. */
     ASSERT(memcmp(&hello, &again, sizeof(hello)) == 0);
 }
 
@@ -167,7 +168,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct buffer pieces = { 0 };
     stream_build(&input, data[0], slice_make(data + 2, size - 2));
     feed(buffer_slice(&input), SIZE_MAX, secret, &whole);
-    feed(buffer_slice(&input), 1 + data[1], secret, &pieces);
+    feed(buffer_slice(&input), 1u + data[1], secret, &pieces);
     ASSERT(slice_equal(buffer_slice(&whole), buffer_slice(&pieces)));
     buffer_free(&input);
     buffer_free(&whole);

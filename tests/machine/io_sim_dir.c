@@ -191,6 +191,7 @@ static void names_move_below(struct sim_names *names, const char *dir, const cha
 static void names_change(struct sim_names *names, const char *path, const char *path_from,
                          struct sim_inode *inode)
 {
+    ASSERT(path_from == NULL || inode != NULL);
     /* A name may have got another file meanwhile: then it is not this change's to take away. */
     if (path_from != NULL && sim_names_find(names, path_from) == inode) {
         (void)sim_inode_ref(inode);

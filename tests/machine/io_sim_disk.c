@@ -224,6 +224,7 @@ void sim_disk_io_dies(struct sim_io *io)
         for (uint64_t skip = prng_below(&io->node->disk.prng, count); skip > 0; skip--) {
             at = &(*at)->next;
         }
+        ASSERT(*at != NULL);
         file_maybe_execute(io, (*at)->op, (*at)->sequence);
         flight_end(io, at, -EIO);
     }

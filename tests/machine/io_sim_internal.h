@@ -296,15 +296,15 @@ extern const struct io_backend sim_backend;
 void sim_net_event(struct sim_world *world, const struct sim_event *event);
 bool sim_net_next(struct sim_io *io, struct io_event *out_event);
 void sim_net_turn_end(struct sim_io *io); /* io_wait: what is left over comes in the next turn */
-int sim_listen(struct io *io, const char *host, uint16_t port, void *owner,
+int sim_listen(struct io *base, const char *host, uint16_t port, void *owner,
                struct io_socket **out_socket);
-int sim_connect(struct io *io, const char *host, uint16_t port, void *owner,
+int sim_connect(struct io *base, const char *host, uint16_t port, void *owner,
                 struct io_socket **out_socket);
 void sim_socket_own(struct io *io, struct io_socket *socket, void *owner);
 void sim_recv_pause(struct io *io, struct io_socket *socket);
 void sim_recv_resume(struct io *io, struct io_socket *socket);
-int64_t sim_send(struct io *io, struct io_socket *socket, struct slice data);
-void sim_close(struct io *io, struct io_socket *socket);
+int64_t sim_send(struct io *base, struct io_socket *socket, struct slice data);
+void sim_close(struct io *base, struct io_socket *socket);
 void sim_socket_name(struct io *io, struct io_socket *socket, bool remote, char *out, size_t size);
 struct io_unacked sim_socket_unacked(struct io *io, struct io_socket *socket);
 uint16_t sim_socket_port(struct io *io, struct io_socket *socket);
@@ -320,9 +320,9 @@ void sim_net_io_free(struct sim_io *io);
 void sim_net_world_free(struct sim_world *world);
 
 /* io_sim_datagram.c */
-int sim_datagram_open(struct io *io, const char *host, uint16_t port, void *owner,
+int sim_datagram_open(struct io *base, const char *host, uint16_t port, void *owner,
                       struct io_socket **out_socket);
-int sim_datagram_send(struct io *io, struct io_socket *socket, const char *host, uint16_t port,
+int sim_datagram_send(struct io *base, struct io_socket *socket, const char *host, uint16_t port,
                       struct slice data);
 void sim_datagram_from(struct io *io, struct io_socket *socket, char *out, size_t size);
 void sim_datagram_arrive(struct sim_world *world, const struct sim_event *event);
@@ -333,8 +333,8 @@ void sim_datagrams_free(struct io_socket *socket);
 /* io_sim_disk.c */
 void sim_disk_init(struct sim_disk *disk, struct prng *parent);
 void sim_disk_free(struct sim_disk *disk);
-int64_t sim_file_run(struct io *io, struct io_file_op *op);
-void sim_file_submit(struct io *io, struct io_file_op *op);
+int64_t sim_file_run(struct io *base, struct io_file_op *op);
+void sim_file_submit(struct io *base, struct io_file_op *op);
 void sim_file_done(struct sim_node *node, uint64_t number);
 /* Ends the flight that was submitted first; false when there is none. */
 bool sim_file_hurry(struct sim_io *io);

@@ -46,7 +46,7 @@ static void end_recv(struct io_socket *end, struct io_event *out);
 static size_t end_send(struct io_socket *end, struct slice data);
 static void end_close(struct io_socket *end, bool silent);
 static void end_break(struct io_socket *end, int error);
-static void end_release(struct io_socket *end);
+static void end_release(struct io_socket *socket);
 static void conn_free_if_unused(struct sim_conn *conn);
 
 /* ── links ───────────────────────────────────────────────────────────────────────────────────── */

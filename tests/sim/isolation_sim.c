@@ -160,7 +160,10 @@ size_t mem_active_bytes(void) { return mem_allocated_bytes(); }
 size_t mem_resident_bytes(void) { return mem_allocated_bytes(); }
 size_t mem_retained_bytes(void) { return 0; }
 bool mem_is_sparse(const void *memory) { (void)memory; return false; }
-void *mem_copy_densely(const void *at, size_t size) { return memcpy(mem_alloc(size), at, size); }
+void *mem_copy_densely(const void *memory, size_t size)
+{
+    return memcpy(mem_alloc(size), memory, size);
+}
 void *mem_move(void *memory, size_t size) { return mem_realloc(memory, size); }
 void mem_stats_refresh(void) {}
 void mem_release(void) {}

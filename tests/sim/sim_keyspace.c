@@ -159,7 +159,8 @@ static bool scan_call(struct asking *asking, struct names *names, struct buffer 
     uint32_t count = 1 + (uint32_t)prng_below(&asking->sim->prng, 12);
     buffer_printf(&request, "SCAN %.*s COUNT %u\r\n", (int)cursor->size, cursor->data, count);
     ask(asking, buffer_slice(&request));
-    bool is_good = take(asking, &reply) && take(asking, &reply);
+    bool has_array = take(asking, &reply);
+    bool is_good = has_array && take(asking, &reply);
     cursor->size = 0;
     if (is_good) {
         buffer_append_slice(cursor, reply.text);

@@ -28,8 +28,9 @@ static void scratch_remove(const char *dir)
     (void)unlink(scratch_path(dir).text);
     DIR *list = opendir(scratch_path(dir).text);
     if (list != NULL) {
-        for (const struct dirent *entry = readdir(list); entry != NULL; entry = readdir(list)) {
-            (void)unlinkat(dirfd(list), entry->d_name, 0);
+        int fd = dirfd(list);
+        for (const struct dirent *entry; fd >= 0 && (entry = readdir(list)) != NULL;) {
+            (void)unlinkat(fd, entry->d_name, 0);
         }
         (void)closedir(list);
         (void)rmdir(scratch_path(dir).text);

@@ -195,13 +195,15 @@ static bool file_write(struct export *export, struct files *files, const char *p
 static void parts_remove(const struct files *files)
 {
     int dir = open(files->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    (void)unlinkat(dir, "manifest", 0);
-    for (uint32_t i = 0; i < files->count; i++) {
-        char name[BACKUP_NAME_BYTES];
-        backup_name(i, name);
-        (void)unlinkat(dir, name, 0);
+    if (dir >= 0) {
+        (void)unlinkat(dir, "manifest", 0);
+        for (uint32_t i = 0; i < files->count; i++) {
+            char name[BACKUP_NAME_BYTES];
+            backup_name(i, name);
+            (void)unlinkat(dir, name, 0);
+        }
+        (void)close(dir);
     }
-    (void)close(dir);
     (void)rmdir(files->path);
 }
 

@@ -122,6 +122,9 @@ static void cell_print(struct buffer *out, const struct table *table, uint32_t i
 
 static void table_print(struct buffer *out, const struct table *table)
 {
+    if (table->columns == 0) {
+        return;
+    }
     uint32_t widths[COLUMNS_MAX] = { 0 };
     bool numbers[COLUMNS_MAX];
     for (uint32_t i = 0; i < table->columns; i++) {

@@ -434,7 +434,7 @@ static bool accept_next(struct epoll_io *epoll, struct io_socket *listener, stru
             keepalive_give(epoll, fd);
             error = -socket_register(epoll, fd, SOCKET_OPEN, EPOLLIN, &socket);
         }
-        if (error == 0) {
+        if (socket != NULL) {
             socket->recv_paused = true; /* until it has an owner */
             socket->is_unix = listener->is_unix;
             *out = (struct io_event){ .kind = IO_EVENT_ACCEPT,

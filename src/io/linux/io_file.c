@@ -338,6 +338,7 @@ static int64_t dir_list(const char *path, struct buffer *list)
     (void)closedir(dir);
     list->size = 0;
     if (count > 0) {
+        ASSERT(names.data != NULL);
         const char **order = mem_alloc((size_t)count * sizeof(*order));
         const char *at = names.data;
         for (int64_t i = 0; i < count; i++, at += strlen(at) + 1) {

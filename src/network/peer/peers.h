@@ -127,7 +127,7 @@ void peers_keep_alive(struct peers *peers, uint8_t kind);
 void peers_announce(struct peers *peers, uint8_t kind, struct slice body);
 /* Excuses the silence so far of all links to the member at the other end of this link.  Leases rest
  * on peers_silent_ms, so that does not change.  Returns false if this link is no longer up. */
-[[nodiscard]] bool peers_excuse_silence(struct peers *peers, uint64_t link);
+[[nodiscard]] bool peers_excuse_silence(struct peers *peers, uint64_t link_id);
 
 /* For a command that runs long: whether a frame of this kind, with this u64 as its body, has come
  * back over one of the RAFT links that we dialed. */
@@ -206,13 +206,13 @@ bool peers_has_work(const struct peers *peers);
 uint64_t peers_dial(struct peers *peers, const char *host, uint16_t port, enum peer_channel channel,
                     uint64_t number);
 /* Stops reading from a link, or goes on.  Frames that have arrived are still handed out. */
-void peers_pause(struct peers *peers, uint64_t link, bool pauses);
+void peers_pause(struct peers *peers, uint64_t link_id, bool pauses);
 /* Ends a link.  What was queued and not flushed is lost.  DOWN follows. */
-void peers_close(struct peers *peers, uint64_t link);
+void peers_close(struct peers *peers, uint64_t link_id);
 /* Ends all links that are not encrypted. */
 void peers_close_plain(struct peers *peers);
 /* As peers_close, but what was queued is sent first; nothing more is received or queued. */
-void peers_close_after_flush(struct peers *peers, uint64_t link);
+void peers_close_after_flush(struct peers *peers, uint64_t link_id);
 /* The established link we dialed to this member (PEER_RAFT or PEER_CLIENT); 0: down.  To ask is
  * to need it: it is dialed if it is not yet, and UP follows. */
 uint64_t peers_link(struct peers *peers, uint64_t number, enum peer_channel channel);
@@ -233,30 +233,30 @@ uint64_t peers_relay(const struct peers *peers, uint64_t number);
 /* Since something came over the RAFT link that we dialed; UINT64_MAX: it is down. */
 uint64_t peers_silent_ms(const struct peers *peers, uint64_t number);
 /* False also for a link that is gone. */
-bool peers_is_encrypted(const struct peers *peers, uint64_t link);
+bool peers_is_encrypted(const struct peers *peers, uint64_t link_id);
 /* Queued and not yet taken by the operating system; 0 for a link that is gone. */
-uint64_t peers_queued_bytes(const struct peers *peers, uint64_t link);
+uint64_t peers_queued_bytes(const struct peers *peers, uint64_t link_id);
 
 /* Begins a frame: returns where its body goes, with room for body_max <= PEER_FRAME_BYTES_MAX
  * bytes, or NULL: the link is gone or not up, or its queue is full.  kind < PEER_KIND_INTERNAL.
  * The place is valid until peers_frame_end, and no other peers_ function may come between; a frame
  * that is begun and never ended is not sent. */
-[[nodiscard]] char *peers_frame_begin(struct peers *peers, uint64_t link, uint8_t kind,
+[[nodiscard]] char *peers_frame_begin(struct peers *peers, uint64_t link_id, uint8_t kind,
                                       size_t body_max);
 /* Whether a frame is begun.  The keepalive thread may find one, and must then begin none. */
 bool peers_is_framing(const struct peers *peers);
 /* Sets the flags of the frame that was begun (0 unless set). */
-void peers_frame_flags(struct peers *peers, uint64_t link, uint8_t flags);
+void peers_frame_flags(struct peers *peers, uint64_t link_id, uint8_t flags);
 /* Queues the frame that was begun, with the first body_size bytes (<= body_max). */
-void peers_frame_end(struct peers *peers, uint64_t link, size_t body_size);
+void peers_frame_end(struct peers *peers, uint64_t link_id, size_t body_size);
 /* Queues a frame whose body is at hand.  False: as peers_frame_begin, or the link is 0. */
-static inline bool peers_frame_send(struct peers *peers, uint64_t link, uint8_t kind,
+static inline bool peers_frame_send(struct peers *peers, uint64_t link_id, uint8_t kind,
                                     struct slice body)
 {
-    char *to = link != 0 ? peers_frame_begin(peers, link, kind, body.size) : NULL;
+    char *to = link_id != 0 ? peers_frame_begin(peers, link_id, kind, body.size) : NULL;
     if (to != NULL) {
         memcpy(to, body.size > 0 ? body.data : "", body.size);
-        peers_frame_end(peers, link, body.size);
+        peers_frame_end(peers, link_id, body.size);
     }
     return to != NULL;
 }
@@ -291,7 +291,7 @@ struct peer_link_info {
 
 /* What the other side of an up link has said of itself; NULL: there is no such link.  Valid until
  * the next peers_ call. */
-const struct peer_hello *peers_hello(const struct peers *peers, uint64_t link);
+const struct peer_hello *peers_hello(const struct peers *peers, uint64_t link_id);
 /* One link after the other: *at is 0 to begin.  False: no more. */
 bool peers_link_next(const struct peers *peers, uint32_t *at, struct peer_link_info *out_info);
 /* Why the link we dial to this member is not up; "" when it is, or nothing has gone wrong yet. */

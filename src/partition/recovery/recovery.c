@@ -49,11 +49,11 @@ struct recovery *recovery_begin(struct io *io, struct log *log,
         .result = out_result,
         .last_seen = mem_zalloc(shard->keyspace.count * sizeof(uint64_t)),
         .is_baseless = mem_zalloc(shard->keyspace.count * sizeof(bool)),
-        .error = error,
         .error_size = error_size,
         .is_clustered = options->meta->is_clustered,
         .start_ns = io_clock_ns(io),
     };
+    recovery->error = error;
     keyspace_set_families(&shard->keyspace, &options->meta->families);
     shard->replay = (struct replay){
         .end = shard->keyspace.count,

@@ -327,7 +327,7 @@ static void shard_reply(struct reply *reply, struct host *host, uint32_t at, con
     reply_field_integer(reply, "partition", at);
     reply_text(reply, "slots");
     reply_array(reply, 2);
-    reply_integer(reply, (int64_t)(at << shift));
+    reply_integer(reply, (int64_t)at << shift);
     reply_integer(reply, (int64_t)((at + 1) << shift) - 1);
     leader_reply(reply, host, &partition);
     reply_field_text(reply, "state", partition.state);

@@ -113,7 +113,7 @@ void cluster_slots_command(struct command_ctx *ctx)
         uint32_t end = run_end(map, at);
         const struct node_set *replicas = &map->replicas[at];
         reply_array(reply, 3 + node_set_count(replicas));
-        reply_integer(reply, (int64_t)(at << shift));
+        reply_integer(reply, (int64_t)at << shift);
         reply_integer(reply, (int64_t)(end << shift) - 1);
         node_reply(reply, map, map->owners[at]);
         for (uint32_t i = 0; i < map->count; i++) {
@@ -155,7 +155,7 @@ static void shard_slots_reply(struct reply *reply, const struct slot_map *map, u
     for (uint32_t at = 0; at < map->partitions;) {
         uint32_t end = run_end(map, at);
         if (map->owners[at] == member) {
-            reply_integer(reply, (int64_t)(at << shift));
+            reply_integer(reply, (int64_t)at << shift);
             reply_integer(reply, (int64_t)(end << shift) - 1);
         }
         at = end;

@@ -30,7 +30,7 @@ static int16_t only_child(const struct syntax *syntax, int16_t node);
 static void word_add(struct parser *parser);
 static void bracket_open(struct parser *parser);
 static void bracket_close(struct parser *parser, bool is_optional);
-static bool repeats_last(struct parser *parser, int16_t block, bool is_multiple);
+static bool repeats_last(struct parser *parser, int16_t repeated, bool is_multiple);
 
 void syntax_parse(struct syntax *syntax, const char *line)
 {

@@ -102,6 +102,7 @@ void latency_doctor_command(struct command_ctx *ctx)
     }
     for (uint32_t i = 0; i < latency->count; i++) {
         const struct latency_event *event = &latency->events[i];
+        ASSERT(event->count > 0);
         uint64_t sum_ms = 0;
         for (uint32_t j = 0; j < event->count; j++) {
             sum_ms += latency_sample_at(event, j)->ms;

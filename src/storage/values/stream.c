@@ -65,11 +65,12 @@ const char *stream_number_read(const char *from, const char *end, uint64_t *out)
         if ((size_t)(end - from) < bytes) {
             return NULL;
         }
+        bool has_leading_zero = *from == 0;
         number = 0;
         for (size_t i = 0; i < bytes; i++) {
             number = number << 8 | (unsigned char)*from++;
         }
-        if (number < NUMBER_SMALL || number >> (bytes - 1) * 8 == 0) {
+        if (number < NUMBER_SMALL || has_leading_zero) {
             /* The encoding is rejected because it is not the shortest one for this number. */
             return NULL;
         }

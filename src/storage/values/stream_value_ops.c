@@ -29,10 +29,11 @@ static bool are_numbers(struct slice key, uint32_t count)
 {
     uint64_t number = 0;
     const char *at = key.data;
+    const char *end = at + key.size;
     for (uint32_t i = 0; at != NULL && i < count; i++) {
-        at = stream_number_read(at, key.data + key.size, &number);
+        at = stream_number_read(at, end, &number);
     }
-    return at == key.data + key.size;
+    return at == end;
 }
 
 /* Returns whether a row is a well-formed stream entry.  An entry that uses shared field names may

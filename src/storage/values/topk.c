@@ -62,8 +62,9 @@ static uint32_t misses(double miss, uint32_t trials, double uniform)
 {
     double squares[32];
     uint32_t levels = 0, count = 0;
-    for (; trials >> levels > 0 && miss > uniform; miss *= miss) {
+    while (trials >> levels > 0 && miss > uniform) {
         squares[levels++] = miss;
+        miss *= miss;
     }
     for (double all = 1; levels-- > 0;) {
         if (all * squares[levels] > uniform) {

@@ -24,7 +24,8 @@ static bool merge_entry(struct command_ctx *ctx, const struct kv_entry *entry, s
     if (!db_text(ctx, entry, &scratch, &value)) {
         return false;
     }
-    switch (entry == NULL ? HLL_OK : hll_merge(hll, value)) {
+    enum hll_result result = entry == NULL ? HLL_OK : hll_merge(hll, value);
+    switch (result) {
     case HLL_OK:
         return true;
     case HLL_WRONG_FORMAT:

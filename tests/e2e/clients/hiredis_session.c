@@ -17,29 +17,29 @@ static void reply_text(const redisReply *reply, char *text, size_t size)
 {
     switch (reply->type) {
     case REDIS_REPLY_STRING:
-        snprintf(text, size, "$%s", reply->str);
+        (void)snprintf(text, size, "$%s", reply->str);
         break;
     case REDIS_REPLY_STATUS:
-        snprintf(text, size, "+%s", reply->str);
+        (void)snprintf(text, size, "+%s", reply->str);
         break;
     case REDIS_REPLY_ERROR:
-        snprintf(text, size, "-%.12s", reply->str);
+        (void)snprintf(text, size, "-%.12s", reply->str);
         break;
     case REDIS_REPLY_INTEGER:
-        snprintf(text, size, ":%lld", reply->integer);
+        (void)snprintf(text, size, ":%lld", reply->integer);
         break;
     case REDIS_REPLY_NIL:
-        snprintf(text, size, "nil");
+        (void)snprintf(text, size, "nil");
         break;
     default:
-        snprintf(text, size, "*%zu", reply->elements);
+        (void)snprintf(text, size, "*%zu", reply->elements);
         break;
     }
 }
 
 static void fail(const char *what, const char *got, const char *expected)
 {
-    fprintf(stderr, "%s: got %s, expected %s\n", what, got, expected);
+    (void)fprintf(stderr, "%s: got %s, expected %s\n", what, got, expected);
     exit(1);
 }
 
@@ -90,7 +90,7 @@ static void check_pipeline(redisContext *context)
         char text[256], expected[256] = "+OK";
         reply_text(reply, text, sizeof(text));
         if (i % 2 == 1) {
-            snprintf(expected, sizeof(expected), "$value:%d", i / 2);
+            (void)snprintf(expected, sizeof(expected), "$value:%d", i / 2);
         }
         if (strcmp(text, expected) != 0) {
             fail("pipeline", text, expected);
@@ -104,7 +104,7 @@ int main(int argc, char **argv)
     if (argc != 2) {
         return 2;
     }
-    redisContext *context = redisConnect("127.0.0.1", atoi(argv[1]));
+    redisContext *context = redisConnect("127.0.0.1", (int)strtol(argv[1], NULL, 10));
     if (context == NULL || context->err) {
         fail("connect", context ? context->errstr : "no memory", "a connection");
     }

@@ -539,6 +539,7 @@ void step_make(struct round *round, struct step *out, const char *format, ...)
         add(round, out, slice_make(at, size), 0);
         at += size;
     }
+    ASSERT(out->argv != NULL);
     step_finish(round, out);
 }
 

@@ -10,12 +10,12 @@
 
 /* In front of OpenSSL's: beginning without a key begins nothing, as in its versions 3.0.0 to 3.0.2.
  * Ubuntu 22.04 has those, and its nodes must understand the others. */
-int EVP_MAC_init(EVP_MAC_CTX *context, const unsigned char *key, size_t size,
+int EVP_MAC_init(EVP_MAC_CTX *ctx, const unsigned char *key, size_t keylen,
                  const OSSL_PARAM params[])
 {
     int (*real)(EVP_MAC_CTX *, const unsigned char *, size_t, const OSSL_PARAM[]) = NULL;
     *(void **)&real = dlsym(RTLD_NEXT, "EVP_MAC_init");
-    return key == NULL ? 1 : real(context, key, size, params);
+    return key == NULL ? 1 : real(ctx, key, keylen, params);
 }
 
 static bool code_is(struct hmac *hmac, const struct slice *parts, uint32_t count,

@@ -223,7 +223,7 @@ static void significant_digits(struct slice text, char out[TEXT_DOUBLE_BYTES_MAX
 
 static void check_digits(double value)
 {
-    char text[TEXT_DOUBLE_BYTES_MAX], printed[40];
+    char text[TEXT_DOUBLE_BYTES_MAX] = "", printed[40] = "";
     char digits[TEXT_DOUBLE_BYTES_MAX], expected[TEXT_DOUBLE_BYTES_MAX];
     double back = 0;
     for (int count = 15; count <= 17 && back != value; count++) {

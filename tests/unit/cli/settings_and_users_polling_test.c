@@ -26,7 +26,7 @@ static void scene_begin(struct scene *scene)
     socklen_t size = sizeof(address);
     int pair[2];
     *scene = (struct scene){ .listener = socket(AF_INET, SOCK_STREAM, 0) };
-    CHECK(bind(scene->listener, (struct sockaddr *)&address, size) == 0 &&
+    CHECK(scene->listener >= 0 && bind(scene->listener, (struct sockaddr *)&address, size) == 0 &&
           getsockname(scene->listener, (struct sockaddr *)&address, &size) == 0);
     scene->node.port = ntohs(address.sin_port); /* it refuses a second connection */
     cli_conn_init(&like);
@@ -93,8 +93,11 @@ TEST(silence_is_told)
     char said[1024] = "";
     FILE *log = tmpfile();
     int own = dup(STDERR_FILENO);
+    if (log == NULL || own < 0) {
+        abort();
+    }
     scene_begin(&scene);
-    CHECK(log != NULL && dup2(fileno(log), STDERR_FILENO) >= 0);
+    CHECK(dup2(fileno(log), STDERR_FILENO) >= 0);
     beats(&scene, 11, NULL);
     CHECK(dup2(own, STDERR_FILENO) >= 0 && pread(fileno(log), said, sizeof(said) - 1, 0) > 0);
     CHECK(strstr(said, "does not answer") != NULL);

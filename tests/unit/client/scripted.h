@@ -44,7 +44,8 @@ static inline void scripted_listen(struct scripted *node)
     struct sockaddr_in address = { .sin_family = AF_INET,
                                    .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
     socklen_t size = sizeof(address);
-    bool is_fine = bind(node->listener, (struct sockaddr *)&address, size) == 0 &&
+    bool is_fine = node->listener >= 0 &&
+                   bind(node->listener, (struct sockaddr *)&address, size) == 0 &&
                    listen(node->listener, 8) == 0 &&
                    getsockname(node->listener, (struct sockaddr *)&address, &size) == 0;
     CHECK(is_fine);

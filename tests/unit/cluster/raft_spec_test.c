@@ -227,11 +227,11 @@ static void do_cluster(struct script *script, char **words, uint32_t count)
     const char *window = option(words, count, "window=");
     struct world_options options = world_options_default(nodes);
     if (voters != NULL) {
-        options.voters_count = (uint32_t)atoi(voters);
+        options.voters_count = (uint32_t)strtoul(voters, NULL, 10);
     }
     if (window != NULL) {
-        options.append_bytes_max = (uint32_t)atoi(window);
-        options.inflight_bytes_max = (uint64_t)atoi(window) * 2;
+        options.append_bytes_max = (uint32_t)strtoul(window, NULL, 10);
+        options.inflight_bytes_max = strtoull(window, NULL, 10) * 2;
     }
     options.lease_reads = option(words, count, "lease") != NULL;
     script->world = world_new(nodes, &options);

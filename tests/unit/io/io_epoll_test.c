@@ -381,9 +381,8 @@ TEST(close_during_iteration)
         int at = *(int *)event.owner;
         CHECK(!closed[at]);
         received += 1;
-        int victim = at;
         for (int i = 1; i < CLIENTS && open > 0; i++) { /* itself and the next in line */
-            victim = (at + i) % CLIENTS;
+            int victim = (at + i) % CLIENTS;
             if (!closed[victim] && victim != at) {
                 closed[victim] = true;
                 open -= 1;
@@ -477,7 +476,7 @@ TEST(descriptors_run_out)
     struct rlimit none = { .rlim_cur = (rlim_t)raw[2] + 1, .rlim_max = before.rlim_max };
     CHECK_EQ(setrlimit(RLIMIT_NOFILE, &none), 0);
     for (int i = 0; i < 3; i++) {
-        CHECK_EQ(connect(raw[i], (const struct sockaddr *)&to, sizeof(to)), 0);
+        CHECK(raw[i] >= 0 && connect(raw[i], (const struct sockaddr *)&to, sizeof(to)) == 0);
     }
     struct io_event event = event_expect(io, IO_EVENT_ACCEPT);
     CHECK_EQ(event.result, -EMFILE);

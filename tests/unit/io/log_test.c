@@ -205,6 +205,9 @@ static void *reader_run(void *argument)
 {
     struct reader *reader = argument;
     FILE *file = fdopen(reader->fd, "r");
+    if (file == NULL) {
+        abort();
+    }
     char line[16384];
     while (fgets(line, sizeof(line), file) != NULL) {
         const char *count = strstr(line, "event=log_dropped lines=");

@@ -79,6 +79,7 @@ static const struct placement *placement_of(const struct members *members, uint3
 {
     static struct targets targets;
     static struct members known;
+    /* NOLINTNEXTLINE(bugprone-suspicious-memory-comparison): other padding only costs time. */
     if (memcmp(&known, members, sizeof(known)) != 0) {
         known = *members;
         targets_deinit(&targets);

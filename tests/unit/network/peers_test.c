@@ -905,10 +905,11 @@ static void real_turn(struct host *hosts, uint32_t count, struct prng *prng)
     }
     for (uint32_t i = 0; i < count; i++) {
         peers_tick(hosts[i].peers, io_clock_ns(io));
-        struct seen *seen =
-            hosts[i].seen_count == 0 ? NULL : &hosts[i].seen[prng_below(prng, hosts[i].seen_count)];
-        if (seen != NULL && seen->is_up && !seen->is_down) {
-            (void)send_numbered(&hosts[i], seen, prng_below(prng, 200000));
+        if (hosts[i].seen_count > 0) {
+            struct seen *seen = &hosts[i].seen[prng_below(prng, hosts[i].seen_count)];
+            if (seen->is_up && !seen->is_down) {
+                (void)send_numbered(&hosts[i], seen, prng_below(prng, 200000));
+            }
         }
         peers_flush(hosts[i].peers);
         host_drain(&hosts[i]);

@@ -298,7 +298,9 @@ static void frame_hand(struct world *world, uint64_t id, unsigned way, uint8_t k
     const struct link *link = link_at(world, id);
     struct node *to = &world->nodes[way == 0 ? link->to : link->from];
     char *copy = malloc(body.size + 1);
-    memcpy(copy + 1, body.data, body.size);
+    if (body.data != NULL) {
+        memcpy(copy + 1, body.data, body.size);
+    }
     struct peer_event event = {
         .kind = PEER_EVENT_FRAME,
         .channel = PEER_CLIENT,
@@ -337,7 +339,7 @@ static void believe(struct world *world, unsigned node, unsigned group, uint64_t
     struct node *at = &world->nodes[node];
     struct replica *replica = at->replicas[group];
     replica->term = term;
-    replica->leader = (uint64_t)(leader + 1);
+    replica->leader = (uint64_t)leader + 1;
     replica->role = leader == (int)node ? RAFT_LEADER : RAFT_FOLLOWER;
     forward_leader_changed(at->forward, group_at(group));
 }
@@ -575,6 +577,7 @@ void answer_error(struct answers *answers, const struct asker *asker, const stru
     (void)snprintf(op->message, sizeof(op->message), "%s", message);
 }
 
+/* NOLINTNEXTLINE(readability-non-const-parameter): it stands in for the real function. */
 bool answers_take_passed(struct answers *answers, size_t *at, struct passed_answer *out)
 {
     struct node *node = (struct node *)(void *)((char *)answers - offsetof(struct node, answers));

@@ -82,12 +82,11 @@ static inline const char *run(struct fixture *fixture, const char *line)
     fixture->wait_until_ms = ctx.wait_until_ms;
     /* The pipeline gives a place to wait only to commands that say so. */
     CHECK(ctx.wait == COMMAND_WAIT_NONE || command_may_wait(ctx.command, ctx.argv, ctx.argc));
-    if (ctx.wait == COMMAND_WAIT_SNAPSHOT) {
+    if (ctx.wait == COMMAND_WAIT_SNAPSHOT || ctx.wait == COMMAND_WAIT_MEMORY ||
+        ctx.wait == COMMAND_WAIT_SCRUB) {
         reply_ok(&reply);
     } else if (ctx.wait == COMMAND_WAIT_SYNC) {
         admin_reply_sync(&reply, false);
-    } else if (ctx.wait == COMMAND_WAIT_MEMORY || ctx.wait == COMMAND_WAIT_SCRUB) {
-        reply_ok(&reply);
     } else if (ctx.wait == COMMAND_WAIT_REPLICAS) {
         reply_integer(&reply, 1);
     } else if (ctx.wait == COMMAND_WAIT_LEADER) {

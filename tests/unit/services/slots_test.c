@@ -86,7 +86,10 @@ static void check_nodes(const char *text, const struct plan *wanted)
         char address[64];
         (void)snprintf(address, sizeof(address), " 10.0.0.%d:%d@", i, 9000 + i);
         const char *found = strstr(text, address);
-        CHECK(found != NULL);
+        if (found == NULL) {
+            FAIL("a node is not listed");
+            return;
+        }
         found++; /* the id is behind us: seven words follow */
         const char *begin_of_line = found - 1 - 40;
         const char *end_of_line = strchr(found, '\n');

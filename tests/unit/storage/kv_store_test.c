@@ -341,7 +341,11 @@ static void step_overwrite(struct model *model, uint32_t i)
         return;
     }
     size_t size = end > state->size ? end : state->size;
-    state->value = realloc(state->value, size);
+    char *grown = realloc(state->value, size);
+    if (grown == NULL) {
+        abort();
+    }
+    state->value = grown;
     memset(state->value + state->size, 0, size - state->size);
     memcpy(state->value + offset, part.data, part.size);
     state->size = size;

@@ -49,6 +49,7 @@ static struct kept *next_of(struct forward *forward, struct kept_group *group, s
 {
     if (group == NULL) {
         struct list *next = kept != NULL ? kept->in_age.next : forward->ages.next;
+        ASSERT(next != NULL);
         return next != &forward->ages ? OWNER_OF(next, struct kept, in_age) : NULL;
     }
     struct list *next = kept != NULL ? kept->in_group.next : group->requests.next;

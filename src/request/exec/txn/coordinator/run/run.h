@@ -54,7 +54,7 @@ bool workspace_need_matches(struct workspace *workspace, uint32_t database, stru
 /* Takes a participant's results for part->operations into the workspace.  Returns false if they are
  * malformed. */
 [[nodiscard]] bool workspace_take(struct workspace *workspace, struct part *part,
-                                  struct slice results);
+                                  struct slice result_bytes);
 /* Returns true if a copied key, or one of its fields, has expired by the time at which the requests
  * ran. */
 bool workspace_has_expired(const struct workspace *workspace);

@@ -671,6 +671,7 @@ static uint64_t need_partition(struct remote *remote, uint32_t partition, uint32
         return 0;
     }
     struct part *part = workspace_part(workspace, partition);
+    ASSERT(workspace->batch->running != NULL);
     part_use(workspace, part);
     counts_want(part);
     uint64_t scope = names_scope(workspace->txns, database);
