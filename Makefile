@@ -14,11 +14,15 @@ include src/layers.mk
 # ── compiler and architecture ───────────────────────────────────────────────────────────────────
 ifeq ($(origin CC),default)
 CC      := gcc
+else
+export CC# to tools/deps.sh, which an override would end
 endif
 override CC := $(shell tools/compiler.sh name $(CC))
 CLANG   := $(findstring clang,$(CC))
 CPU     := $(firstword $(subst -, ,$(shell $(CC) -dumpmachine 2>/dev/null)))
 CROSS   := $(filter-out $(shell uname -m),$(CPU))
+# What is installed is always built by this machine's GCC: the chosen one, or else the default.
+GCC     := $(if $(findstring gcc,$(if $(CROSS),,$(notdir $(CC)))),$(CC),gcc)
 hardening_x86_64  := -fcf-protection
 hardening_aarch64 := -mbranch-protection=standard
 # Replicas run the same commands, and have to get the same results: so char is signed everywhere.
@@ -88,7 +92,7 @@ WARN   += -Wlogical-op -Wduplicated-cond -Wduplicated-branches -Warith-conversio
 endif
 ifeq ($(VARIANT),pgo)
 WARN   := -w# inlining across files makes the compiler suspect what `release` has been checked for
-AR     := $(CC:gcc%=gcc-ar%)
+AR     := $(patsubst ./%,%,$(dir $(CC)))$(subst gcc,gcc-ar,$(notdir $(CC)))
 endif
 # In a tarball dist/commit has id and time of the commit; in a checkout git says them.
 COMMIT    := $(shell grep -sv Format dist/commit || git log -1 --format='%H %ct' 2>/dev/null || echo unknown 0)
@@ -156,6 +160,9 @@ endef
 Q := @
 $(foreach l,$(LAYERS),$(eval $(call layer,$(l))))
 
+# Debian 12's ccache does not notice a change in the file that this one embeds.
+$(B)/src/node/http_monitor.o: override CCACHE :=
+
 # Programs: main.c is no part of its layer's library, so that tests have a main of their own.
 $(patsubst %,$(B)/src/%.o,node/main node/host cli/cli): DEFS := -DMINIDB_REVISION='"$(REVISION)"'
 # A crash has to name the right commit, also if that commit has not changed main.c.
@@ -172,7 +179,7 @@ build/minidb build/minidb-cli: build/%: build/release/%
 	@cp $< $@.new && mv $@.new $@
 else
 build/minidb build/minidb-cli: FORCE
-	@$(MAKE) --no-print-directory VARIANT=release CC=gcc B=build/release $@
+	@$(MAKE) --no-print-directory VARIANT=release CC='$(GCC)' B=build/release $@
 endif
 
 # The client library for other programs.  It has the C library's allocator, and shows its own names
@@ -189,7 +196,7 @@ $(B)/libminidb.a: $(lib_objs)
 	@rm -f $@; ld -r $(filter-out $(lib_tls),$^) -o $(B)/pic/libminidb.o; ld -r $(lib_tls) $(lib_base) -o $(B)/pic/libminidb_tls.o
 	@for o in $(B)/pic/libminidb{,_tls}.o; do objcopy --wildcard --keep-global-symbol='minidb_*' $$o; $(AR) rcs $@ $$o; done
 lib:                               ## build the client library: build/release/libminidb.so and .a
-	@$(MAKE) --no-print-directory VARIANT=release CC=gcc B=build/release build/release/libminidb.so build/release/libminidb.a
+	@$(MAKE) --no-print-directory VARIANT=release CC='$(GCC)' B=build/release build/release/libminidb.so build/release/libminidb.a
 .PHONY: lib
 
 # Debian's cross compiler is too old, so clang takes its place.
@@ -204,9 +211,9 @@ arm64:                             ## build for arm64 on another machine: build/
 pgo:                               ## build build/pgo/minidb: optimised for how it is used (about six minutes)
 	@tools/deps.sh build
 	@rm -rf build/pgo
-	@$(MAKE) --no-print-directory VARIANT=pgo CC=gcc TRAIN=1 build/pgo/minidb
+	@$(MAKE) --no-print-directory VARIANT=pgo CC='$(GCC)' TRAIN=1 build/pgo/minidb
 	@MINIDB=build/pgo/minidb /usr/bin/python3 bench/train.py
-	@$(MAKE) --no-print-directory VARIANT=pgo CC=gcc build/pgo/minidb build/pgo/minidb-cli
+	@$(MAKE) --no-print-directory VARIANT=pgo CC='$(GCC)' build/pgo/minidb build/pgo/minidb-cli
 	@touch build/pgo/trained
 
 include dist/dist.mk

@@ -123,7 +123,7 @@ $(tarball)/bin/minidb $(tarball)/bin/minidb-cli: dist/no_unwinder.c
 with_libs = $(if $(LIB_DIRS),LD_LIBRARY_PATH=$(subst $() ,:,$(LIB_DIRS:-L%=%)))
 dist: programs                     ## build a tarball in build/dist that runs where it is unpacked
 	@rm -rf build/dist
-	@$(MAKE) --no-print-directory VARIANT=$$($(is_trained) && echo pgo || echo release) CC=gcc pack
+	@$(MAKE) --no-print-directory VARIANT=$$($(is_trained) && echo pgo || echo release) CC='$(GCC)' pack
 # In a make of its own, which finds the compiler and the libraries that `programs` has installed.
 pack: $(tarball)/bin/minidb $(tarball)/bin/minidb-cli
 	@$(call write_manual,$(tarball)/doc)
@@ -134,7 +134,8 @@ pack: $(tarball)/bin/minidb $(tarball)/bin/minidb-cli
 # ── release ─────────────────────────────────────────────────────────────────────────────────────
 .PHONY: release try-release
 release:                           ## build the last commit's sources, tarball, packages and checksums in build/publish, and try them (root)
-	@[ $$(id -u) = 0 ] || { echo "a release is tried in containers, which needs root" >&2; exit 1; }
+	@[ $$(id -u) = 0 ] && command -v micromamba >/dev/null || \
+	  { echo "a release builds and tries its image, which needs root and micromamba" >&2; exit 1; }
 	@dist/release.sh minidb-$(VERSION) $(BUILD)
 # FILES is the folder with the packages and the tarball.  A test that is skipped counts as failed.
 try-release:

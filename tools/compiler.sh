@@ -10,13 +10,15 @@ set -euo pipefail
 gcc_version=16 clang_version=22
 
 name() {
-    local command=$1
-    case $1 in
-    gcc) command=gcc-$gcc_version ;;
-    clang) command=clang-$clang_version ;;
-    esac
-    command -v "$command" >/dev/null || command=$1
-    echo "$command" "${@:2}"
+    local word words=()
+    for word in "$@"; do
+        case $word in
+        gcc) ! command -v gcc-$gcc_version >/dev/null || word+=-$gcc_version ;;
+        clang) ! command -v clang-$clang_version >/dev/null || word+=-$clang_version ;;
+        esac
+        words+=("$word")
+    done
+    echo "${words[*]}"
 }
 
 check() {
@@ -26,14 +28,14 @@ check() {
     read -r gcc clang <<<"${found//$'\n'/ }"
     if [[ $clang = [0-9]* ]]; then
         ((clang < clang_version)) || return 0
-        found="is clang $clang (clang works from $clang_version on)"
+        found="is clang $clang, and not $clang_version"
     elif [[ $gcc = [0-9]* ]]; then
         ((gcc < gcc_version)) || return 0
         found="is GCC $gcc"
     else
         found="does not run"
     fi
-    echo "minidb needs GCC $gcc_version or later, but $1 $found.  Install your system's package" \
+    echo "minidb needs GCC $gcc_version or later, but $* $found.  Install your system's package" \
         "of GCC $gcc_version.  If it has none, like Debian 12, install micromamba and run" \
         "tools/deps.sh build.  See docs/start/INSTALL.md#the-compiler" >&2
     return 1

@@ -54,13 +54,13 @@ released_packages=(gcc-12 lua-cjson-dev lua-bitop-dev)
 test_packages=(git gcc lld openssl strace iproute2 tzdata python3 redis-server redis-tools
                python3-redis libhiredis-dev)
 rest_packages=(clang-22 clang-format-22 clang-tidy-22 libclang-rt-22-dev
-               flake8 mypy python3-typeshed shellcheck musl-tools
+               flake8 mypy python3-typeshed shellcheck musl-tools buildah
                man-db "${deb_packages[@]}" "${released_packages[@]}" "${sandbox_packages[@]}"
                python3-django-redis python3-channels-redis python3-limits
                php-cli php-redis php-illuminate-queue php-illuminate-redis php-illuminate-events
                php-predis python3-celery python3-rq ruby-sidekiq redis-redisearch rclone)
 ci_packages=(golang-gopkg-redis.v5-dev ruby-railties ruby-activejob php-laravel-framework haproxy
-             curl buildah)
+             curl)
 container_packages=(buildah mmdebstrap etcd-server openssl rclone "${sandbox_packages[@]}")
 bench_packages=(redis-server redis-tools libhiredis-dev python3 etcd-server
                 python3-numpy python3-hnswlib python3-faiss redis-redisearch)
@@ -138,16 +138,21 @@ as_root() {
     fi
 }
 
+can_be_root() { [ "$(id -u)" = 0 ] || has sudo; }
+
+apt_get() {
+    as_root env DEBIAN_FRONTEND=noninteractive apt-get -q -o Acquire::Retries=3 \
+        -o DPkg::Lock::Timeout=300 "$@" </dev/null >&2
+}
+
 install_packages() {
     say "installing:" "$@"
-    if [ "$(id -u)" != 0 ] && ! has sudo; then
+    if ! can_be_root; then
         say "neither root nor sudo: please run  apt-get install $*"
         exit 1
     fi
-    local apt=(as_root env DEBIAN_FRONTEND=noninteractive apt-get -q -o Acquire::Retries=3
-        -o DPkg::Lock::Timeout=300)
-    "${apt[@]}" update </dev/null >&2 || say "apt-get update failed; trying with what is known"
-    "${apt[@]}" install -y --no-install-recommends "$@" </dev/null >&2 || {
+    apt_get update || say "apt-get update failed; trying with what is known"
+    apt_get install -y --no-install-recommends "$@" || {
         say "could not install: $*"
         exit 1
     }
@@ -174,8 +179,16 @@ provide_compiler() {
     local compiler
     read -ra compiler <<<"${CC:-gcc}"
     if [ "${compiler[*]}" = gcc ] && ! tools/compiler.sh check 2>/dev/null; then
+        # A fresh container has no list of packages yet.  Nobody is asked for a password to look.
+        if has apt-cache && [ "$(id -u)" = 0 ]; then
+            apt_get -q update || true
+        fi
         if apt-cache show gcc-16 >/dev/null 2>&1; then
             install_packages gcc-16
+        elif has micromamba && ! can_be_root; then
+            say "minidb needs GCC 16, and there is neither root nor sudo: please run " \
+                "tools/compiler.sh install ~/.local  and put ~/.local/bin on the PATH"
+            exit 1
         elif has micromamba; then
             say "installing GCC 16 from conda-forge as /usr/local/bin/gcc-16"
             as_root env PATH="$PATH" tools/compiler.sh install
@@ -189,7 +202,7 @@ provide_compiler() {
 # Debian's is too old.
 require_node() {
     local version
-    version=$(node -p 'parseInt(process.versions.node)' 2>/dev/null) || true
+    version=$(node -p 'parseInt(process.versions.node)') || true
     if ((${version:-0} < 26)) || ! has npm; then
         say "the tests need Node.js 26 or later with npm on the PATH, and found ${version:-none}." \
             " Get it from nodejs.org, or by  micromamba create -p DIR -c conda-forge nodejs=26"

@@ -24,10 +24,10 @@ jobs:
       # The tests make network and mount namespaces, and leave orphans for init to reap.
       options: --init --privileged
     steps:
-      - name: Install git, without which the checkout has no history
+      - name: Install git, without which the checkout has no history, and what Node.js needs
         run: |
           apt-get update
-          apt-get install -y --no-install-recommends ca-certificates git
+          apt-get install -y --no-install-recommends ca-certificates git libatomic1
       - uses: actions/checkout@v5
         with:
           # The tests build earlier releases from the history.

@@ -11,6 +11,7 @@ import tempfile
 
 import e2e_path  # noqa: F401
 import harness
+from toolchains import GCC
 
 
 class Sources(harness.TestCase):
@@ -87,6 +88,14 @@ class Sources(harness.TestCase):
             self.assertEqual(len(said), 1, result.stderr)
             self.assertRegex(said[0], "needs GCC 16 or later, but gcc is GCC 12.*micromamba")
         self.assertEqual(glob.glob("**/*.o", root_dir=self.root, recursive=True), [])
+
+    @harness.needs("gcc-12")
+    def test_a_chosen_gcc_serves_every_step(self):
+        chosen, env = f"CC={shutil.which(GCC)}", self.with_old_gcc()
+        result = self.make(chosen, "--eval", "deps: ; @tools/deps.sh build", "deps", env=env)
+        self.assertEqual((result.returncode, result.stderr), (0, ""))
+        result = self.make(chosen, "--dry-run", "lib", env=env)
+        self.assertEqual((result.returncode, result.stderr), (0, ""))
 
     @harness.needs("gcc-12", "micromamba")
     def test_the_compiler_that_is_installed_builds_programs_that_do_not_need_it(self):

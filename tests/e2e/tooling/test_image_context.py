@@ -5,6 +5,7 @@ import os
 import re
 import shutil
 import sys
+import unittest
 
 import e2e_path  # noqa: F401
 import harness
@@ -14,7 +15,8 @@ sys.path.insert(0, os.path.join(harness.ROOT, "tests", "containers"))
 import debian                                                      # noqa: E402
 
 
-class Image(debian.Containers):
+@unittest.skipUnless(os.geteuid() == 0, "root is needed")
+class Context(debian.Containers):
     def test_the_context_has_all_that_the_build_reads_and_nothing_that_is_built(self):
         context = f"{self.home}/context"
         with open(f"{self.home}/Dockerfile", "w", encoding="ascii") as file:
@@ -28,8 +30,10 @@ class Image(debian.Containers):
         self.assertEqual([path for path in sources if os.path.exists(f"{harness.ROOT}/{path}")
                           and not os.path.exists(f"{context}/{path}")], [])
 
-    @harness.needs("dpkg-query")
-    def test_it_installs_each_library_that_the_programs_load(self):
+
+@harness.needs("dpkg-query")
+class Libraries(harness.TestCase):
+    def test_the_image_installs_each_library_that_the_programs_load(self):
         with open(f"{harness.ROOT}/dist/container/Dockerfile", encoding="ascii") as file:
             installed = set(file.read().rpartition("\nFROM ")[2].split()) | {"libc6"}
         needed = re.findall(r"\(NEEDED\).*\[(.*)\]",
@@ -41,4 +45,4 @@ class Image(debian.Containers):
 
 
 if __name__ == "__main__":
-    debian.main()
+    harness.main()
