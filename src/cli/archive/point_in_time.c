@@ -325,8 +325,12 @@ static bool command_survey(struct point_in_time *point_in_time, uint32_t argc, s
         return true;
     }
     struct slice key = argv[walk.at];
-    if (command_key_next(command, argc, argv, &walk)) {
-        return cli_fail(point_in_time->error, "a command names several keys");
+    /* --match and the passes take or leave a command by its first key, so it must have no other.
+     * It may repeat that key, as TS.MADD does for each sample. */
+    while (command_key_next(command, argc, argv, &walk)) {
+        if (!slice_equal(argv[walk.at], key)) {
+            return cli_fail(point_in_time->error, "a command names several keys");
+        }
     }
     if (cli_move_matches(point_in_time->options, key)) {
         const char *end = argv[argc - 1].data + argv[argc - 1].size;

@@ -7,8 +7,9 @@
  * and not from the request, so a new command or effect needs no code here.  INCR becomes SET, SPOP
  * becomes SREM, and any removal of the last item becomes DEL.
  *
- * Each command names at most one key.  So RENAME, COPY, MOVE and SWAPDB write their values anew.
- * So does a change of a stream that Redis has no command for, such as a new entry among old ones.
+ * Each command names at most one key, which TS.MADD repeats.  So RENAME, COPY, MOVE and SWAPDB
+ * write their values anew.  So does a change of a stream that Redis has no command for, such as a
+ * new entry among old ones.
  *
  * No command of Redis 7.0 can carry over the following:
  *
