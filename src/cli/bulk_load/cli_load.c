@@ -555,8 +555,8 @@ static bool database_reach(struct cli_load *load, uint32_t database)
         return false;
     }
     if (database >= load->databases) {
-        load->databases =
-            target_databases_reach(config_sync_server_of(load), database, load->error);
+        load->databases = target_databases_reach(config_sync_server_of(load), database,
+                                                 load->source_databases, load->error);
     }
     if (load->databases == 0) {
         return false;

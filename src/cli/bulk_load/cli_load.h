@@ -64,6 +64,8 @@ struct cli_load {
     uint32_t highest;
     /* The number of databases that the target had when it was last asked, or 0 before that. */
     uint32_t databases;
+    /* The source's number of databases if the target is to get it (--with-settings), or 0. */
+    uint32_t source_databases;
     /* A separate connection for values that do not fit into one request, and for load_ask. */
     struct cli_conn large;
     /* A scratch buffer for decompressed strings. */

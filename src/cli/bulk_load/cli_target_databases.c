@@ -29,17 +29,27 @@ uint32_t target_databases_count(struct config_sync_server target)
     return least == DATABASES_MIN || config_sync_ask(target, "SELECT 0") != NULL ? least : 0;
 }
 
+/* The count never falls, so a target that is to get the source's must not pass it on the way. */
+static uint32_t count_for(uint32_t database, uint32_t source_count)
+{
+    if (source_count > 0) {
+        return database < source_count ? source_count : database + 1;
+    }
+    uint32_t count = 2 * DATABASES_MIN;
+    while (count <= database) {
+        count *= 2;
+    }
+    return count;
+}
+
 uint32_t target_databases_reach(struct config_sync_server target, uint32_t database,
-                                struct buffer *error)
+                                uint32_t source_count, struct buffer *error)
 {
     uint32_t count = target_databases_count(target);
     if (count == 0 || database < count) {
         return count;
     }
-    uint32_t wanted = 2 * DATABASES_MIN;
-    while (wanted <= database) {
-        wanted *= 2;
-    }
+    uint32_t wanted = count_for(database, source_count);
     char command[COMMAND_BYTES];
     (void)snprintf(command, sizeof(command), "CONFIG SET CLUSTER databases %u", wanted);
     const struct cli_reply *reply = config_sync_ask(target, command);

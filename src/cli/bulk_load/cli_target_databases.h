@@ -9,7 +9,8 @@
 /* Returns the server's number of databases, or 0 if the connection is lost.  It needs no right to
  * CONFIG, and leaves database 0 selected. */
 uint32_t target_databases_count(struct config_sync_server target);
-/* Makes sure that the target has `database`, by raising its count to a power of two if necessary.
- * Returns the count, or 0 with the reason in `error`. */
+/* Makes sure that the target has `database`.  If necessary it raises the target's count to
+ * `source_count`, or just far enough if the source has grown since.  With a `source_count` of 0 it
+ * raises it to a power of two.  Returns the count, or 0 with the reason in `error`. */
 [[nodiscard]] uint32_t target_databases_reach(struct config_sync_server target, uint32_t database,
-                                              struct buffer *error);
+                                              uint32_t source_count, struct buffer *error);

@@ -93,6 +93,8 @@ static inline bool config_sync_is_refusal(const struct cli_reply *reply)
  * setting that is already in `text` keeps its value. */
 void config_sync_settings_add(struct buffer *text, const struct cli_reply *reply);
 void config_sync_users_add(struct buffer *text, const struct cli_reply *reply);
+/* Returns the number of databases that these settings give a target. */
+uint32_t config_sync_settings_databases(struct slice text);
 
 /* The functions below return false if the connection to the server is lost. */
 

@@ -1,6 +1,7 @@
 /*
  * settings.c — copies a source's settings to the target cluster (see config_sync.h).
  */
+#include "base/compare.h"
 #include "base/key_patterns.h"
 #include "base/limits.h"
 #include "base/text.h"
@@ -51,6 +52,15 @@ void config_sync_settings_add(struct buffer *text, const struct cli_reply *reply
         }
         buffer_append_byte(text, '\n');
     }
+}
+
+uint32_t config_sync_settings_databases(struct slice text)
+{
+    struct slice value;
+    uint64_t count = 0;
+    bool is_named = value_find(text, slice_from("databases"), &value) && text_to_u64(value, &count);
+    return is_named ? (uint32_t)min_u64(max_u64(count, DATABASES_MIN), DATABASES_MAX)
+                    : DATABASES_MIN;
 }
 
 bool config_sync_settings_read(struct config_sync_server server, struct buffer *text,

@@ -182,6 +182,10 @@ static bool restore_all(struct reading *reading)
                                                 .purpose = CONFIG_SYNC_RESTORE,
                                                 .with_settings = import->options->with_settings,
                                                 .with_users = import->options->with_users };
+    if (import->options->with_settings) {
+        import->load.source_databases =
+            config_sync_settings_databases(buffer_slice(&import->sidecars.settings));
+    }
     if (!sidecars_preview(&import->sidecars, &import->config_sync) ||
         !headroom_begin(&import->headroom, &import->load) || !write_all(reading)) {
         return false;

@@ -555,7 +555,8 @@ static bool run(struct redis *redis, struct cli_move_options *options, struct cl
 {
     struct import *import = &redis->import;
     import->load.is_live = true;
-    if (!sources_open(&redis->sources, import) || !sources_are_others(&redis->sources, import)) {
+    if (!sources_open(&redis->sources, import) || !sources_are_others(&redis->sources, import) ||
+        !access_read_databases(&redis->sources)) {
         return false;
     }
     bool is_minidb = source_field(&redis->sources.all[0], "minidb_version").size > 0;

@@ -294,6 +294,18 @@ static bool databases_read(struct source *source, struct buffer *text)
     return reply != NULL;
 }
 
+bool access_read_databases(struct sources *sources)
+{
+    struct import *import = sources->all[0].import;
+    if (!import->options->with_settings) {
+        return true;
+    }
+    CLEANUP(buffer_free) struct buffer text = { 0 };
+    bool is_good = databases_read(&sources->all[0], &text);
+    import->load.source_databases = config_sync_settings_databases(buffer_slice(&text));
+    return is_good;
+}
+
 static bool settings_bring(struct bringing *bringing, struct source *source)
 {
     bool is_minidb = source_field(source, "minidb_version").size > 0;

@@ -26,6 +26,9 @@ struct access {
 /* Reads notify-keyspace-events from the sources.  Call it only while --follow has not changed that
  * setting.  Returns false with the reason in import->error. */
 [[nodiscard]] bool access_read_events(struct access *access, struct sources *sources);
+/* With --with-settings, notes the source's number of databases, so that the keys do not raise the
+ * target's beyond it.  Returns false with the reason in import->error. */
+[[nodiscard]] bool access_read_databases(struct sources *sources);
 /* Reports the users and settings that differ on the target, and copies them if `is_last` is set.
  * Returns false with the reason in import->error. */
 [[nodiscard]] bool access_bring(struct access *access, struct sources *sources, bool is_last);

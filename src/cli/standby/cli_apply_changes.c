@@ -347,7 +347,9 @@ static bool database_reach(struct cli_apply *apply, uint32_t database)
     }
     struct config_sync_server target = { target_ask, &apply->target };
     uint32_t count =
-        cli_apply_wait(apply) ? target_databases_reach(target, database, apply->target.error) : 0;
+        cli_apply_wait(apply)
+            ? target_databases_reach(target, database, apply->source_databases, apply->target.error)
+            : 0;
     apply->databases = count > 0 ? count : DATABASES_MIN;
     return count > 0;
 }

@@ -39,6 +39,8 @@ struct cli_apply {
     uint32_t database;
     /* The number of databases that the standby is known to have. */
     uint32_t databases;
+    /* The source's number of databases if the standby is to get it (--with-settings), or 0. */
+    uint32_t source_databases;
     bool is_under_way;
     /* The reason for a failure: the standby was promoted, or another applier has claimed it. */
     bool is_promoted, is_replaced;

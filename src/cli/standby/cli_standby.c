@@ -461,6 +461,7 @@ enum cli_standby_end cli_standby_run(struct import *import, struct source *sourc
     struct follower follower = { .import = import, .service = service };
     cli_retry_client_init(&follower.source, &source->conn, &import->error);
     cli_apply_init(&follower.apply, &import->cli->conn, &import->error);
+    follower.apply.source_databases = import->load.source_databases;
     cli_origin_watch_init(&follower.watch, &follower.source.nodes);
     cli_saved_nodes_recall(&service->source, &follower.source.nodes);
     cli_saved_nodes_recall(&service->target, &follower.apply.target.nodes);

@@ -6,6 +6,7 @@ import json
 import os
 import random
 import re
+import signal
 import subprocess
 import tempfile
 
@@ -312,6 +313,38 @@ class Copies(harness.TestCase):
                       self.cli(target, "import", redis.address))
         self.cli(target, "import", "--with-settings", redis.address)
         self.assertEqual(count(target), 1025)
+
+    def test_keys_do_not_raise_the_count_beyond_the_one_that_is_asked_for(self):
+        source = self.server("--databases", "1030")
+        address = f"127.0.0.1:{source.port}"
+        plain, continuous = (os.path.join(self.directory, name) for name in ("plain", "continuous"))
+        with Follower(source.port, continuous) as follower:
+            follower.says("took a base")
+            sources.send(source.port, [("SELECT", 1024), ("SET", "a", 1)])
+            follower.catches_up()
+        self.cli(source, "backup", plain)
+        for tool, origin in ("restore", plain), ("restore", continuous), ("import", address):
+            with self.subTest(origin):
+                target = self.server()
+                self.cli(target, tool, "--with-settings", origin)
+                self.assertEqual((count(target), counts(target.port)), (1030, counts(source.port)))
+
+    def test_a_follower_does_not_pass_a_rising_count(self):
+        for options in ("--standby",), ():
+            source, target = self.server("--databases", "40"), self.server()
+            sources.send(source.port, [("SELECT", 32), ("SET", "a", 1)])
+            with self.subTest(options), Tool("-p", target.port, "import", "--follow", *options,
+                                             "--with-settings", f"127.0.0.1:{source.port}",
+                                             env=self.env) as tool:
+                tool.says("all is here")
+                self.assertEqual(count(target), 40)
+                source.command("CONFIG", "SET", "CLUSTER", "databases", 1030)
+                sources.send(source.port, [("SELECT", 1024), ("SET", "a", 1)])
+                harness.await_true("the key arrives", lambda: len(counts(target.port)) == 2)
+                if not options:
+                    tool.process.send_signal(signal.SIGINT)
+                harness.await_true("the count arrives", lambda: count(target) >= 1030)
+                self.assertEqual(count(target), 1030)
 
     def test_an_import_takes_as_many_databases_as_there_can_be(self):
         redis, target = self.enterContext(redis_server("--databases", "5000")), self.server()
