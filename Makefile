@@ -191,7 +191,7 @@ $(B)/pic/%.o: %.c $(B)/flags
 	@mkdir -p $(@D)
 	$(Q)$(COMPILE) $(FLAGS) -DMINIDB_LIBC_MALLOC -fPIC -Iinclude -Isrc -MMD -MP -c $< -o $@
 $(B)/libminidb.so: $(lib_objs) dist/libminidb.map
-	$(Q)$(CC) $(FLAGS) -shared -Wl,-soname,libminidb.so.0 -Wl,--version-script=dist/libminidb.map $(lib_objs) $(LDFLAGS) $(LIB_DIRS) $(LIB_RPATH) -lssl -lcrypto -o $@
+	$(Q)$(CC) $(FLAGS) -shared -Wl,-z,defs,-soname,libminidb.so.0 -Wl,--version-script=dist/libminidb.map $(lib_objs) $(LDFLAGS) $(LIB_DIRS) $(LIB_RPATH) -lssl -lcrypto -o $@
 $(B)/libminidb.a: $(lib_objs)
 	@rm -f $@; ld -r $(filter-out $(lib_tls),$^) -o $(B)/pic/libminidb.o; ld -r $(lib_tls) $(lib_base) -o $(B)/pic/libminidb_tls.o
 	@for o in $(B)/pic/libminidb{,_tls}.o; do objcopy --wildcard --keep-global-symbol='minidb_*' $$o; $(AR) rcs $@ $$o; done

@@ -219,8 +219,10 @@ static int digits_by_integers(double value, char *digits, int *out_point)
     memcpy(&bits, &value, sizeof(bits));
     uint64_t mantissa = bits % hidden_bit + hidden_bit;
     int exponent = (int)(bits >> 52) - 1023;
-    int places = DOUBLE_DIGITS_MAX - 1 - (int)floor(exponent * M_LN2 / M_LN10); /* or one less */
-    unsigned __int128 gap = 1; /* to the next double, scaled alike */
+    /* This is floor(exponent * log10(2)), in integers because libminidb is not linked with libm. */
+    int decimal_exponent = exponent * 78913 >> 18;
+    int places = DOUBLE_DIGITS_MAX - 1 - decimal_exponent; /* or one less */
+    unsigned __int128 gap = 1;                             /* to the next double, scaled alike */
     for (int i = 1; i < places; i++) {
         gap *= 5;
     }
