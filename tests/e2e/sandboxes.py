@@ -133,6 +133,15 @@ class Runtime:
         self.sandboxes, self.count = [], 0
         self.name({})
         os.chmod(self.hosts, 0o644)
+        if not IMAGE_ROOT:
+            self.copy_programs()
+        ip("link", "set", "lo", "up")
+        ip("link", "add", "name", "bridge0", "up", "type", "bridge")
+        ip("addr", "add", *on_link(f"{self.network}1", "bridge0"))
+        return self
+
+    def copy_programs(self):
+        """Without an image, this tree's programs and scripts stand for those in it."""
         os.mkdir(self.programs)
         os.chmod(self.programs, 0o755)
         programs = {"minidb": harness.MINIDB, "minidb-cli": harness.MINIDB_CLI,
@@ -141,10 +150,6 @@ class Runtime:
                        for name in os.listdir(CONTAINER) if name.endswith(".sh")}}
         for name, path in programs.items():
             os.chmod(shutil.copy(path, os.path.join(self.programs, name)), 0o755)
-        ip("link", "set", "lo", "up")
-        ip("link", "add", "name", "bridge0", "up", "type", "bridge")
-        ip("addr", "add", *on_link(f"{self.network}1", "bridge0"))
-        return self
 
     def __exit__(self, *_):
         for sandbox in list(self.sandboxes):
