@@ -176,11 +176,8 @@ static void mark_run(struct indexer *indexer)
         mem_free(next);
         return;
     }
-    struct mark *mark = mem_zalloc(sizeof(*mark) + key.size);
-    slice_copy(mark->key, key);
-    mark->size = (uint32_t)key.size;
-    mark->hash = keyspace_hash(indexer->shared->keyspace, queued_key_name(mark));
-    mark->partition = (uint16_t)partition;
+    struct mark *mark =
+        queued_key_new(key, keyspace_hash(indexer->shared->keyspace, key), partition);
     key_index(indexer, mark);
     mem_free(mark);
 }

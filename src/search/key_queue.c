@@ -51,16 +51,22 @@ bool key_queue_add(struct marks *marks, struct slice key, uint64_t hash, uint32_
             return false;
         }
     }
-    struct mark *mark = mem_alloc(sizeof(*mark) + key.size);
-    *mark =
-        (struct mark){ .hash = hash, .partition = (uint16_t)partition, .size = (uint32_t)key.size };
-    slice_copy(mark->key, key);
+    struct mark *mark = queued_key_new(key, hash, partition);
     bucket_add(marks, mark);
     *(marks->first != NULL ? &marks->last->next : &marks->first) = mark;
     marks->last = mark;
     marks->count++;
     marks->bytes += sizeof(*mark) + key.size;
     return true;
+}
+
+struct mark *queued_key_new(struct slice key, uint64_t hash, uint32_t partition)
+{
+    struct mark *mark = mem_alloc(sizeof(*mark) + key.size);
+    *mark =
+        (struct mark){ .hash = hash, .partition = (uint16_t)partition, .size = (uint32_t)key.size };
+    slice_copy(mark->key, key);
+    return mark;
 }
 
 struct mark *key_queue_take(struct marks *marks)

@@ -36,6 +36,9 @@ struct mark *key_queue_take(struct marks *marks);
 /* Frees up to `count` queued keys.  Returns true if nothing is left to free. */
 bool key_queue_free_some(struct marks *marks, uint32_t count);
 
+/* Returns a copy of a key that is in no queue.  The caller frees it. */
+struct mark *queued_key_new(struct slice key, uint64_t hash, uint32_t partition);
+
 static inline struct slice queued_key_name(const struct mark *mark)
 {
     return slice_make(mark->key, mark->size);
