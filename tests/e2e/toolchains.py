@@ -10,8 +10,8 @@ import shutil
 import subprocess
 
 # The GCC that builds minidb, which need not be called gcc.
-GCC = subprocess.check_output([pathlib.Path(__file__).parents[2] / "tools/compiler.sh", "name"],
-                              text=True).strip()
+GCC = subprocess.check_output(["tools/compiler.sh", "name"], text=True,
+                              cwd=pathlib.Path(__file__).resolve().parents[2]).strip()
 PROJECT = """<Project Sdk="Microsoft.NET.Sdk">
   <PropertyGroup>
     <OutputType>Exe</OutputType>

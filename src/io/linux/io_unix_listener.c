@@ -10,7 +10,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
-#include <libgen.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
@@ -53,7 +52,12 @@ static bool group_find(const char *name, gid_t *out_group)
  * the directory is unreadable, or if another program keeps it locked. */
 static int directory_lock(struct sockaddr_un address)
 {
-    int fd = open(dirname(address.sun_path), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    /* This does without dirname, because musl 1.2.3's <libgen.h> does not compile as C23. */
+    char *slash = strrchr(address.sun_path, '/');
+    if (slash != NULL) {
+        slash[1] = '\0';
+    }
+    int fd = open(slash != NULL ? address.sun_path : ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     for (int tries = 0; fd >= 0 && tries < LOCK_TRIES; tries++) {
         if (flock(fd, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK) {
             break;

@@ -117,7 +117,8 @@ class Prefix(Case):
                      "utf8proc"):
             self.assertIn(f"=> {self.home}/lib/lib{name}.so", loaded)
         for name in COMPILED_AGAIN:
-            self.assertIn(f"{self.home}/include", output("strings", f"{build}/src/{name}.o"), name)
+            self.assertIn(f"{self.home}/include",
+                          output("readelf", "--debug-dump=rawline", f"{build}/src/{name}.o"), name)
         self.assertIn("shared Lua", output(f"{build}/minidb", "--version"))
         nodes = cluster.Cluster(3, "--script-time-limit", "1000")
         nodes[0].program = f"{build}/minidb"
