@@ -11,6 +11,8 @@
 
 include src/layers.mk
 
+comma := ,
+
 # ── compiler and architecture ───────────────────────────────────────────────────────────────────
 ifeq ($(origin CC),default)
 CC      := gcc
@@ -31,9 +33,13 @@ TUNE    := -fsigned-char $(if $(filter aarch64,$(CPU)),-march=armv8-a+crc)
 else ifeq ($(CLANG),)
 # gcc clears a struct with `rep stos`, which takes longer to start than plain stores take in all.
 TUNE    := -mstringop-strategy=libcall
+# In C23 gcc would call libm for floor and ceil, only to keep a flag that nothing here reads.
+TUNE    += -ffp-int-builtin-inexact
 endif
 # An initializer has to clear all of a union, and not only the member that it names.  clang's does.
 TUNE    += $(if $(CLANG),,-fzero-init-padding-bits=unions)
+# Compressed debugging information makes each link of a test program take three times as long.
+TUNE    += $(if $(CLANG),,-Wa$(comma)--nocompress-debug-sections)
 ifneq ($(CROSS),)
 AR      := $(shell $(CC) -print-prog-name=ar)
 # Debian's name for the architecture, in folders.  A compiler may call itself otherwise.
@@ -47,7 +53,6 @@ PKG_CONFIG_LIBDIR      ?= $(PKG_CONFIG_SYSROOT_DIR)/usr/lib/$(MULTIARCH)/pkgconf
 endif
 
 # ── libraries (docs/start/INSTALL.md) ───────────────────────────────────────────────────────────
-comma      := ,
 settings   := CC LDFLAGS ALLOCATOR WITH_LUA PKG_CONFIG PKG_CONFIG_PATH PKG_CONFIG_LIBDIR PKG_CONFIG_SYSROOT_DIR
 libraries  := $(foreach v,$(settings),$(if $($v),$v='$($v)')) CFLAGS='$(TUNE) $(CFLAGS)' tools/libraries.sh
 found      := $(shell $(libraries) flags)
@@ -92,7 +97,8 @@ WARN   += -Wlogical-op -Wduplicated-cond -Wduplicated-branches -Warith-conversio
 endif
 ifeq ($(VARIANT),pgo)
 WARN   := -w# inlining across files makes the compiler suspect what `release` has been checked for
-AR     := $(patsubst ./%,%,$(dir $(CC)))$(subst gcc,gcc-ar,$(notdir $(CC)))
+gcc_at := $(lastword $(filter-out -%,$(CC)))
+AR     := $(patsubst ./%,%,$(dir $(gcc_at)))$(subst gcc,gcc-ar,$(notdir $(gcc_at)))
 endif
 # In a tarball dist/commit has id and time of the commit; in a checkout git says them.
 COMMIT    := $(shell grep -sv Format dist/commit || git log -1 --format='%H %ct' 2>/dev/null || echo unknown 0)
