@@ -35,6 +35,9 @@ write_conf = '$(to_bin)'/minidb --help=conf | sed 's|^\#data-dir .*|data-dir $(S
 write_manual = install -d '$1' && cp --parents $(manual) '$1' && chmod -R a-x,u=rwX,go=rX '$1' && \
                $(PYTHON) tools/manual.py '$1'
 
+# Without this no program finds the client library in /usr/local/lib.  musl has no such cache.
+refresh_loader = [ -n '$(DESTDIR)' ] || [ ! -w /etc/ld.so.cache ] || /sbin/ldconfig
+
 # build/pgo/trained is there when all of `make pgo` went well; it counts while no source is newer.
 is_trained = { [ '$(BUILD)' = pgo ] && [ -f build/pgo/trained ] && \
              [ -z "$$(find Makefile src -newer build/pgo/trained)" ]; }
@@ -62,6 +65,7 @@ install: programs                  ## install programs, client library, manual, 
 	@install -D -m 644 build/release/libminidb.so '$(to_lib)'/libminidb.so.0
 	@install -m 644 build/release/libminidb.a '$(to_lib)'
 	@ln -sf libminidb.so.0 '$(to_lib)'/libminidb.so
+	@$(refresh_loader)
 	@sed 's|@PREFIX@|$(PREFIX)|; s|@LIBDIR@|$(LIBDIR)|; s|@VERSION@|$(VERSION)|' dist/libminidb.pc.in \
 	  | $(write) '$(to_lib)'/pkgconfig/libminidb.pc
 	@for name in minidb{,-backup,-offsite,-standby}.service; do \
@@ -81,6 +85,7 @@ uninstall:                         ## remove what was installed, but for the dat
 	  '$(to_lib)'/pkgconfig/libminidb.pc '$(to_units)'/minidb{,-backup,-standby}.service \
 	  '$(to_units)'/minidb-offsite.{service,timer}
 	@rm -rf '$(to_doc)'
+	@$(refresh_loader)
 
 # ── container image ─────────────────────────────────────────────────────────────────────────────
 ENGINE ?= docker
