@@ -25,8 +25,8 @@ await Promise.all(Array.from({ length: AT_ONCE }, async () => {
     while (added < jobs) {
         const due = rate > 0 ? begun + added * 1000 / rate : performance.now();
         added++;
-        while (due > performance.now()) {
-            await setTimeout(due - performance.now());
+        for (let left; (left = due - performance.now()) > 0;) {
+            await setTimeout(left);
         }
         await queue.add("job", { due });
     }
