@@ -44,11 +44,13 @@ READS = [("TS.GET", "ts-nan"),
 
 AGGREGATORS = ("avg", "sum", "range", "std.p", "std.s", "var.p", "var.s", "twa")
 BUCKETS = [f"ts:{name}" for name in AGGREGATORS]
-# It has a seed of its own, since that of a request differs from one run to the next.
+# It has a seed of its own, since that of a request differs from one run to the next.  It has no
+# % of a fraction, which Debian's Lua for arm64 computes with a fused multiply-subtract.
 SCRIPT = """math.randomseed(tonumber(ARGV[1]))
 local x = tonumber(ARGV[2]) * math.random() + math.random(1000)
-local all = {x / 3, math.sqrt(math.abs(x)), math.log(math.abs(x) + 1), math.sin(x), x % 0.7,
-             math.abs(x) ^ 0.3, cmsgpack.unpack(cmsgpack.pack(x)), (cjson.decode(ARGV[2]))}
+local all = {x / 3, math.sqrt(math.abs(x)), math.log(math.abs(x) + 1), math.sin(x),
+             math.fmod(x, 0.7), math.abs(x) ^ 0.3, cmsgpack.unpack(cmsgpack.pack(x)),
+             (cjson.decode(ARGV[2]))}
 local text = cjson.encode(all) .. string.format(' %.17g ', x) .. x .. struct.pack('<df', x, x)
 if KEYS[1] then
     redis.call('RPUSH', KEYS[1], text, x)
