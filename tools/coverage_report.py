@@ -32,11 +32,9 @@ def run_gcovr(options: list[str]) -> None:
     for notes in (BUILD / "src").rglob("*.gc[nd][oa]"):
         if not notes.relative_to(BUILD).with_suffix(".c").exists():
             notes.unlink()      # its source file was moved or deleted
-    compiler = subprocess.check_output([pathlib.Path(__file__).with_name("compiler.sh"), "name"],
-                                       text=True).strip()
     # Threads and kills can leave a negative count, which gcovr takes for a parse error.
     subprocess.run(["gcovr", str(BUILD / "src"), "--filter", "src/",
-                    "--gcov-executable", compiler.replace("gcc", "gcov"),
+                    "--gcov-executable", os.path.abspath("tests/coverage/gcov.sh"),
                     "--gcov-ignore-parse-errors", "--exclude-lines-by-pattern", NOT_COUNTED,
                     "--json-summary", str(SUMMARY), "--txt", str(MISSING), *options], check=True)
 
