@@ -345,8 +345,8 @@ void asker_note_error(const struct asker *asker, const struct command *command, 
         if ((flags & COMMAND_POPS) == 0 && !is_overtaken && conn != NULL && !conn_is_gone(conn)) {
             conn_note_given_up(conn);
         }
-        if ((flags & COMMAND_WRITE) != 0) {
-            (void)asker_drops(asker, (struct conn_wait){ .stalled_ms = UINT64_MAX });
+        if (!is_overtaken && conn != NULL) {
+            conn_note_timeout(conn, asker_ticket(asker), (flags & COMMAND_WRITE) != 0);
         }
     }
 }

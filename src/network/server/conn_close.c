@@ -190,8 +190,10 @@ bool conn_drops(struct conn *conn, uint64_t ticket, struct conn_wait wait)
     if (conn->socket == NULL || ticket >= conn->dropped_from) {
         return true;
     }
-    bool drops = is_abandoned || wait.stalled_ms >= GIVEN_UP_MS ||
-                 (wait.is_pop && conn_has_left(conn, wait.ms));
+    bool may_be_repeated =
+        !conn_is_silent(conn, ticket) && (is_abandoned || wait.stalled_ms >= GIVEN_UP_MS);
+    bool drops = may_be_repeated || wait.is_overdue ||
+                 (wait.is_pop && (is_abandoned || conn_has_left(conn, wait.ms)));
     if (drops) {
         note_dropped(conn, wait.is_pop);
         conn->dropped_from = ticket;
@@ -200,11 +202,22 @@ bool conn_drops(struct conn *conn, uint64_t ticket, struct conn_wait wait)
     /* An abandoned connection is closed without an error, because ioredis only half-closes and
      * would report the error instead of retrying at the new master.  It still gets the replies to
      * writes that have started. */
-    if (is_abandoned && !conn_awaits(conn, min_u64(ticket, conn->info.writing)) &&
+    if (is_abandoned && drops && !conn_awaits(conn, min_u64(ticket, conn->info.writing)) &&
         conn->server->reply_conn != conn) {
         (void)hang_up(conn, conn->output.size);
     }
     return drops;
+}
+
+void conn_note_timeout(struct conn *conn, uint64_t ticket, bool is_write)
+{
+    bool is_silent = conn_is_silent(conn, ticket);
+    if (conn_is_gone(conn) && (is_write || is_silent)) {
+        (void)conn_drops(conn, ticket, (struct conn_wait){ .is_overdue = true });
+    } else if (is_silent) {
+        log_event(conn->server->options.log, LOG_WARN, "silent_request_failed", LOG_SELDOM,
+                  LOG_U64("id", conn->info.id), LOG_STR("address", conn->info.address));
+    }
 }
 
 /* ── the node hangs up ───────────────────────────────────────────────────────────────────────── */

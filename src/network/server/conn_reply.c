@@ -366,6 +366,15 @@ uint64_t conn_tickets(const struct conn *conn)
     return conn->slots_tail;
 }
 
+bool conn_is_silent(const struct conn *conn, uint64_t ticket)
+{
+    if (ticket == conn->slots_tail) {
+        return conn->info.reply_mode != CONN_REPLY_ON;
+    }
+    return ticket >= conn->slots_head && ticket < conn->slots_tail &&
+           slot_at(conn, ticket)->is_silent;
+}
+
 bool conn_awaits(const struct conn *conn, uint64_t tickets)
 {
     return conn->slots_head < tickets;

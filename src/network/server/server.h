@@ -273,11 +273,17 @@ struct conn_wait {
     bool is_pop;
     uint64_t ms;
     uint64_t stalled_ms; /* for the end of a pause, or for a leader */
+    /* It has waited for the whole `request-timeout`. */
+    bool is_overdue;
 };
 /* Decides whether it is dropped, because its client is gone: a pop, whose job would be lost; what
  * has stalled or was abandoned, since the client may have repeated it elsewhere and gone on; and
- * everything behind a dropped request.  The caller still answers it. */
+ * everything behind a dropped request.  A client repeats no request whose reply it has switched
+ * off, so that may stall until it is overdue.  The caller still answers it. */
 bool conn_drops(struct conn *conn, uint64_t ticket, struct conn_wait wait);
+/* The request has timed out.  If its client is gone, the rest of the pipeline is dropped after a
+ * write, and after a request without a reply.  A timeout that nobody hears of is logged. */
+void conn_note_timeout(struct conn *conn, uint64_t ticket, bool is_write);
 /* The client is a library or has waited for a data reply, and has replies on.  Such a client does
  * not close on purpose with requests unanswered. */
 bool conn_expects_replies(const struct conn *conn);
@@ -297,6 +303,9 @@ struct spool *conn_spool(struct conn *conn);
 bool conn_is_next(const struct conn *conn, uint64_t ticket);
 /* So many tickets were given: the next one's number. */
 uint64_t conn_tickets(const struct conn *conn);
+/* Returns true if CLIENT REPLY has switched off the reply to this unanswered request.  The ticket
+ * of the connection's next request is conn_tickets. */
+bool conn_is_silent(const struct conn *conn, uint64_t ticket);
 /* True while an answer with a ticket below `tickets` is missing. */
 bool conn_awaits(const struct conn *conn, uint64_t tickets);
 /* The same of the tickets from `first` to below `end`, whatever earlier ones are missing. */

@@ -345,6 +345,15 @@ COLD static bool is_dropped(const struct dispatch *dispatch, const struct reques
     return conn_drops(request->conn, conn_tickets(request->conn), wait);
 }
 
+/* Returns true if a write that has met CLIENT PAUSE is to be dropped because its client is gone. */
+COLD static bool is_dropped_in_pause(const struct dispatch *dispatch, struct conn *conn)
+{
+    uint64_t stalled_ms = dispatch->shard->timer_ms - conn_state(conn)->order.stopped_ms;
+    struct conn_wait wait = { .stalled_ms = stalled_ms,
+                              .is_overdue = stalled_ms >= dispatch->config->request_timeout };
+    return conn_is_gone(conn) && conn_drops(conn, conn_tickets(conn), wait);
+}
+
 static bool only_reads(const struct request *request, const struct conn_info *info)
 {
     uint32_t more = COMMAND_WRITE | COMMAND_SCRIPT | COMMAND_TRANSACTION | COMMAND_BLOCKING;
@@ -364,10 +373,7 @@ enum order_verdict order_decide(struct dispatch *dispatch, const struct request 
         return ORDER_WAIT;
     }
     struct conn_info *info = conn_info(request->conn);
-    if (UNLIKELY(info->order.has_met_pause) && conn_is_gone(request->conn) &&
-        conn_drops(request->conn, conn_tickets(request->conn),
-                   (struct conn_wait){ .stalled_ms =
-                                           dispatch->shard->timer_ms - info->order.stopped_ms })) {
+    if (UNLIKELY(info->order.has_met_pause) && is_dropped_in_pause(dispatch, request->conn)) {
         return ORDER_DROP;
     }
     if ((info->owed > 0 && waits_for_connection(dispatch, request, info)) ||

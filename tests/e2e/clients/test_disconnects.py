@@ -142,6 +142,18 @@ class Close(harness.TestCase):
             harness.await_true("it is dropped", lambda: "event=input_dropped" in node.log())
             self.assertEqual(cluster.ask_until_node(node, "GET", "n"), "3")
 
+    def test_a_write_without_a_reply_that_times_out_is_logged(self):
+        with cluster.Cluster(3, is_steady=False) as nodes:
+            node = nodes[0]
+            self.assertEqual(node.command("CONFIG", "SET", "request-timeout", "500"), "OK")
+            nodes[1].kill()
+            nodes[2].kill()
+            with wire.Client(node.port) as client:
+                client.send(b"CLIENT REPLY OFF\r\nINCR n\r\n")
+                harness.await_true("it fails", lambda: "event=silent_request_failed" in node.log())
+                client.send(b"INCR n\r\n")
+            harness.await_true("it is dropped", lambda: "event=input_dropped" in node.log())
+
     def test_a_pipeline_that_has_arrived_is_carried_out(self):
         pipeline = b"PING\r\nLRANGE long 0 -1\r\n" + b"MULTI\r\nINCR n\r\nEXEC\r\nROLE\r\n" * 100
         with harness.Server() as server, wire.Client(server.port) as admin:

@@ -505,6 +505,63 @@ TEST(a_new_master_drops_only_what_was_abandoned)
     check_closes(BEFORE_SWITCH, /* drops= */ false);
 }
 
+static void send_and_close(struct scene *scene, const struct machine *at, const char *lines)
+{
+    struct sim_client *client = client_at(scene, at, "PING\r\n");
+    say(client, lines);
+    hang_up(scene, client);
+}
+
+/* The writes without replies add 7 to k.  Only a pop, and a write with a reply, are dropped. */
+static void check_silent_writes(struct scene *scene, const struct machine *at)
+{
+    static const char *const lines[] = {
+        "CLIENT REPLY OFF\r\nINCR k\r\nGET k\r\nINCR k\r\n",
+        "CLIENT REPLY OFF\r\nINCR k\r\nCLIENT REPLY ON\r\n",
+        "CLIENT REPLY OFF\r\nMULTI\r\nINCR k\r\nEXEC\r\nEVAL \"redis.call('INCR','k')\" 0\r\n",
+        "CLIENT REPLY SKIP\r\nINCR k\r\nCLIENT REPLY SKIP\r\nINCR k\r\n",
+        "CLIENT REPLY OFF\r\nLPOP jobs\r\n",
+        "INCR repeated\r\n",
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(lines); i++) {
+        send_and_close(scene, at, lines[i]);
+    }
+    run_ms(scene, 6000);
+    CHECK_EQ(count_of(scene, "INCRBY k 0\r\n"), 7);
+    CHECK_EQ(count_of(scene, "LLEN jobs\r\n"), 1);
+    CHECK_EQ(count_of(scene, "EXISTS repeated\r\n"), 0);
+    CHECK_EQ(server_stats(at->minidb->server)->input_dropped, 2);
+}
+
+TEST(writes_without_replies_outlast_an_election_and_a_pause)
+{
+    for (uint32_t is_pause = 0; is_pause < 2; is_pause++) {
+        struct scene scene = scene_with(3, "election-timeout-ms", "1500");
+        struct machine *at = scene.nodes.first;
+        CHECK_EQ(count_of(&scene, "RPUSH jobs job\r\n"), 1);
+        if (is_pause) {
+            CHECK(begins(call(&scene, at->client, "CLIENT PAUSE 2000 WRITE\r\n"), "+OK"));
+        } else {
+            sim_node_pause(scene.nodes.leader->node, 60 * SECOND);
+        }
+        check_silent_writes(&scene, at);
+        scene_free(&scene);
+    }
+}
+
+TEST(a_write_without_a_reply_waits_only_for_the_request_timeout)
+{
+    struct scene scene = scene_with(3, "request-timeout", "1000");
+    struct machine *at = scene.nodes.first;
+    CHECK(begins(call(&scene, at->client, "CLIENT PAUSE 4000 WRITE\r\n"), "+OK"));
+    send_and_close(&scene, at, "CLIENT REPLY OFF\r\nINCR k\r\n");
+    run_ms(&scene, 2500);
+    CHECK_EQ(server_stats(at->minidb->server)->input_dropped, 1);
+    run_ms(&scene, 3000);
+    CHECK_EQ(count_of(&scene, "EXISTS k\r\n"), 0);
+    scene_free(&scene);
+}
+
 TEST(what_is_given_up_before_the_master_changes_does_not_run)
 {
     struct scene scene = scene_with(3, NULL, NULL);
