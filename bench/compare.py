@@ -7,7 +7,9 @@ go to each in turn, since the speed of a machine drifts.  A cell is the mean of 
 periodic work counts.  In brackets stand minidb's figure divided by that one, and its range over the
 slices.
 
-  strings   GET and SET; the others keep nothing on disk, minidb writes its log
+  strings   GET and SET; the others keep nothing on disk, minidb syncs its log every second
+  synced    SETs on one node with its default, beside others that also sync every write; then the
+            same with appendfsync everysec on all
   types     one collection that grows; all write a log, and sync it every second
   latency   SETs at a fixed rate, also while a snapshot is taken
   memory    bytes a key
@@ -115,8 +117,8 @@ def other(run: Run, program: str, sync: str = "", *more: str) -> Server:
                          directory=run.place(), program=program)
 
 
-def lone_nodes(run: Run, sync: str = "") -> list[System]:
-    return [[servers.minidb(run.place(), "--io-threads", "1")],
+def lone_nodes(run: Run, sync: str = "", ours: str = "everysec") -> list[System]:
+    return [[servers.minidb(run.place(), "--io-threads", "1", sync=ours)],
             *([other(run, program, sync)] for program in run.programs)]
 
 
@@ -189,6 +191,17 @@ def strings(run: Run) -> None:
         for test in ("get", "set"):
             throughput(run, systems, test.upper(), test, pipeline, requests)
     end(systems)
+
+
+def synced(run: Run) -> None:
+    for sync, ours in ("always", ""), ("everysec", "everysec"):
+        systems = filled(run, lone_nodes(run, sync, ours))
+        for pipeline, requests in ((1, 20_000), (16, 128_000)):
+            throughput(run, systems, f"one node, {sync}, SET", "set", pipeline, requests)
+        run.say(f"one node, {sync}, SET of one client, median: µs",
+                [[paced(run, server, 1, 0, int(200 * run.scale))[0] for server, in systems]
+                 for _ in range(run.slices)])
+        end(systems)
 
 
 def types(run: Run) -> None:
@@ -477,8 +490,8 @@ def summary(run: Run) -> None:
     end(systems)
 
 
-PARTS = {part.__name__: part for part in (strings, types, latency, memory, three, unlogged, idle,
-                                          mixed, scripts, zones, pages, threads, applications,
+PARTS = {part.__name__: part for part in (strings, synced, types, latency, memory, three, unlogged,
+                                          idle, mixed, scripts, zones, pages, threads, applications,
                                           changes, bloom, sketches, series, json, search, tier,
                                           summary)}
 

@@ -166,7 +166,7 @@ def slow(directory: str, _count: int) -> None:
 def move(directory: str, count: int) -> None:
     seed, port = servers.free_port(), servers.free_port()
     first = servers.minidb(os.path.join(directory, "n1"), "--node-id", "n1", "--cluster-port",
-                           str(seed), "--partitions", "16")
+                           str(seed), "--partitions", "16", sync="always")
     request = encode(["RPUSH", "l", *(random.randbytes(100) for _ in range(BATCH))])
     with first.connect() as link:
         for _ in range(count // BATCH):

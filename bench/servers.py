@@ -141,10 +141,12 @@ def encode(args: Sequence[object]) -> bytes:
     return out
 
 
-def minidb(directory: str, *extra: str, program: str = MINIDB) -> Server:
+def minidb(directory: str, *extra: str, program: str = MINIDB, sync: str = "everysec") -> Server:
+    """Starts one node.  Most benchmarks measure its CPU time, so it syncs only every second.  With
+    an empty `sync` it keeps its default."""
     port = free_port()
-    return Server("minidb", [program, "--port", str(port), "--data-dir", directory,
-                             "--log-level", "warn", *extra], port)
+    return Server("minidb", [program, "--port", str(port), "--data-dir", directory, "--log-level",
+                             "warn", *["--appendfsync", sync] * bool(sync), *extra], port)
 
 
 def redis(*extra: str, directory: str = "/tmp", program: str = REDIS) -> Server:

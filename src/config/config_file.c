@@ -8,6 +8,9 @@
  * line is added at the end.  Everything else stays byte for byte, and values that came from flags
  * or the environment (a password, say) never slip into the file.
  *
+ * The one exception is `appendonly yes`, which is added where a chosen `appendfsync` would have no
+ * effect without it (config_redis.h).
+ *
  * Included files are never written.  If they give a secret its current value, the main file keeps
  * no line for it, because that line would bring the secret back after its next change.
  */
@@ -82,9 +85,6 @@ struct reading {
     /* These name the line that is being read. */
     const char *file;
     uint32_t line;
-    struct config_redis_notes notes;
-    bool is_redis;      /* it has settings that only Redis has */
-    bool saves_nothing; /* save "" */
     /* The main file's own options are only noted, so `config` gets what the included files give. */
     bool skips_main;
     /* An included file sets the option. */
@@ -143,7 +143,7 @@ static void limits_soften(struct reading *reading, struct slice *words, int64_t 
         for (int64_t at = i + 1; at <= i + 3; at++) {
             if (text_to_bytes(words[at], &bytes) && bytes != 0) {
                 words[at] = slice_from("0");
-                config_redis_note(&reading->notes, "client-output-buffer-limit");
+                config_redis_note(&reading->config->redis.notes, "client-output-buffer-limit");
             }
         }
     }
@@ -165,7 +165,8 @@ static bool redis_take(struct reading *reading, struct slice name, struct slice 
                        struct buffer *why)
 {
     struct buffer refusal = { 0 };
-    enum config_redis_outcome outcome = config_redis_take(&reading->notes, name, value, &refusal);
+    struct config_redis_file *redis = &reading->config->redis;
+    enum config_redis_outcome outcome = config_redis_take(&redis->notes, name, value, &refusal);
     if (outcome == CONFIG_REDIS_REFUSED) {
         why->size = 0;
         buffer_append_slice(why, name);
@@ -173,7 +174,7 @@ static bool redis_take(struct reading *reading, struct slice name, struct slice 
         buffer_append_slice(why, buffer_slice(&refusal));
     }
     buffer_free(&refusal);
-    reading->is_redis |= outcome != CONFIG_REDIS_UNKNOWN;
+    redis->is_of_redis |= outcome != CONFIG_REDIS_UNKNOWN;
     return outcome == CONFIG_REDIS_TAKEN;
 }
 
@@ -181,7 +182,7 @@ static bool value_assign(struct reading *reading, int id, struct slice name, str
                          struct buffer *why)
 {
     if (config_name_equal(name, "save")) {
-        reading->saves_nothing = value.size == 0;
+        reading->config->redis.saves_nothing = value.size == 0;
     }
     if (id >= 0) {
         reading->is_included[id] |= reading->depth > 0;
@@ -194,10 +195,8 @@ static bool value_assign(struct reading *reading, int id, struct slice name, str
         return redis_take(reading, name, value, why);
     }
     const struct config_option *option = config_option_at((enum config_id)id);
-    bool has_no_socket = id == CONFIG_ID_unixsocket && value.size == 0;
-    /* Another number of databases has always marked a file as Redis's, and data depends on that. */
-    reading->is_redis |= ((option->flags & CONFIG_OF_REDIS) != 0 && !has_no_socket) ||
-                         (id == CONFIG_ID_databases && !slice_equal_nocase(value, option->initial));
+    reading->config->redis.is_of_redis |=
+        option->kind == CONFIG_CONSTANT || (option->flags & (CONFIG_IGNORED | CONFIG_LATER)) != 0;
     bool is_in_vain =
         (option->flags & CONFIG_IGNORED) != 0 && !slice_equal_nocase(value, option->initial);
     return !is_in_vain || redis_take(reading, name, value, why);
@@ -326,7 +325,6 @@ static bool user_take(struct reading *reading, const struct slice *words, int64_
 static bool renaming_take(struct reading *reading, const struct slice *words, int64_t count,
                           struct buffer *why)
 {
-    reading->is_redis = true;
     if (count == 1 || (count == 2 && words[1].size == 0)) {
         return true;
     }
@@ -424,32 +422,19 @@ static void overrides_note(const struct reading *reading, struct config *config)
     }
 }
 
-/* What the lines say together.  Redis keeps snapshots where 'appendonly' is no and 'save' does not
- * say otherwise: its users do not expect to lose everything. */
-static bool reading_end(struct reading *reading)
-{
-    struct config *config = reading->config;
-    if (reading->is_redis && !reading->saves_nothing && !config->appendonly &&
-        config->source[CONFIG_ID_appendonly] == SOURCE_FILE) {
-        config->appendonly = true;
-        config_redis_note(&reading->notes, "appendonly");
-    }
-    config_redis_list(&reading->notes, &config->warnings);
-    return reading->wrong == 0;
-}
-
 bool config_file_parse(struct config *config, const char *name, struct slice text,
                        struct buffer *error)
 {
     struct reading reading = { .config = config, .error = error, .depth = INCLUDES_MAX };
     text_read(&reading, name, text);
-    return reading_end(&reading);
+    config_redis_settle(config);
+    return reading.wrong == 0;
 }
 
 bool config_file_load(struct config *config, const char *path, struct buffer *error)
 {
     struct reading reading = { .config = config, .error = error };
-    if (!path_read(&reading, path, error) || !reading_end(&reading)) {
+    if (!path_read(&reading, path, error) || reading.wrong > 0) {
         return false;
     }
     overrides_note(&reading, config);
@@ -598,10 +583,43 @@ static void text_rewrite(const struct config *config, struct slice text,
     }
 }
 
+/* Returns true if a start with this text would not obey its `appendfsync`. */
+static bool text_ignores_sync(struct slice text, uint32_t depth)
+{
+    struct config parsed;
+    config_defaults(&parsed);
+    struct buffer error = { 0 };
+    text_read(&(struct reading){ .config = &parsed, .error = &error, .depth = depth }, "", text);
+    bool ignores = config_redis_ignores_sync(&parsed);
+    buffer_free(&error);
+    config_deinit(&parsed);
+    return ignores;
+}
+
+/* Rewrites the text so that a chosen `appendfsync` holds at the next start.  It was chosen by
+ * CONFIG SET, or in a file of minidb's own, to which this rewrite may add a setting of Redis. */
+static void text_renew(const struct config *config, struct slice text, uint32_t depth,
+                       const enum place places[CONFIG_OPTIONS_COUNT], struct buffer *out)
+{
+    size_t start = out->size;
+    text_rewrite(config, text, places, out);
+    enum config_source source = config->source[CONFIG_ID_appendfsync];
+    bool is_chosen =
+        source == SOURCE_RUNTIME || (source == SOURCE_FILE && !config->redis.is_of_redis);
+    if (is_chosen && out->size > start &&
+        text_ignores_sync(slice_make(out->data + start, out->size - start), depth)) {
+        struct config with_log = *config; /* It only borrows the strings. */
+        with_log.appendonly = true;
+        with_log.source[CONFIG_ID_appendonly] = SOURCE_RUNTIME;
+        out->size = start;
+        text_rewrite(&with_log, text, places, out);
+    }
+}
+
 void config_file_rewritten(const struct config *config, struct slice text, struct buffer *out)
 {
     const enum place places[CONFIG_OPTIONS_COUNT] = { PLACE_LAST_LINE };
-    text_rewrite(config, text, places, out);
+    text_renew(config, text, INCLUDES_MAX, places, out);
 }
 
 /* Reads the files that the main file's text includes, as they are now.  The caller deinitialises
@@ -725,7 +743,7 @@ int config_rewrite(struct config *config, struct buffer *error)
     if (result == 0) {
         enum place places[CONFIG_OPTIONS_COUNT];
         places_find(config, buffer_slice(&before), places);
-        text_rewrite(config, buffer_slice(&before), places, &after);
+        text_renew(config, buffer_slice(&before), /* depth= */ 0, places, &after);
         bool same = slice_equal(buffer_slice(&before), buffer_slice(&after));
         result = same ? 0 : file_replace(config->file, buffer_slice(&after));
     }

@@ -133,12 +133,9 @@ static void markdown_append(struct buffer *out, const char *text)
 }
 
 /* Returns a note for the options whose default changes when the node joins a cluster
- * (control/cluster.c, lifecycle.c), and otherwise "". */
+ * (control/loop/lifecycle.c), and otherwise "". */
 static const char *member_default(const struct config_option *option)
 {
-    if (option == config_option_at(CONFIG_ID_appendfsync)) {
-        return "; in a cluster `always`";
-    }
     if (option == config_option_at(CONFIG_ID_strong_reads)) {
         return "; in a cluster on virtual machines `readindex`";
     }

@@ -404,8 +404,10 @@ static void door_check(struct config *config, int argc, char **argv, char **envi
                        struct buffer *error)
 {
     struct buffer other = { 0 };
-    if (environment_load(config, environment, &other) && flags_load(config, argc, argv, &other) &&
-        !config_check(config, &other)) {
+    bool is_read =
+        environment_load(config, environment, &other) && flags_load(config, argc, argv, &other);
+    config_redis_settle(config);
+    if (is_read && !config_check(config, &other)) {
         buffer_append_text(error, "\n");
         buffer_append_slice(error, buffer_slice(&other));
     }
@@ -432,6 +434,7 @@ enum config_outcome config_load(int argc, char **argv, char **environment, struc
     if (!flags_load(config, argc, argv, error)) {
         return CONFIG_BAD_USAGE;
     }
+    config_redis_settle(config);
     data_dir_derive(config);
     redeliver_warn(config);
     databases_warn(config);

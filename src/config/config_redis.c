@@ -89,7 +89,7 @@ void config_redis_note(struct config_redis_notes *notes, const char *name)
     }
 }
 
-void config_redis_list(const struct config_redis_notes *notes, struct buffer *out)
+static void notes_list(const struct config_redis_notes *notes, struct buffer *out)
 {
     size_t start = out->size;
     for (int reason = 0; reason < REASONS_COUNT; reason++) {
@@ -108,4 +108,35 @@ void config_redis_list(const struct config_redis_notes *notes, struct buffer *ou
             buffer_printf(out, ": %s\n", reasons[reason]);
         }
     }
+}
+
+/* Returns true if the file says `appendonly no`, but Redis would have taken snapshots. */
+static bool relies_on_snapshots(const struct config *config)
+{
+    return !config->appendonly && config->source[CONFIG_ID_appendonly] == SOURCE_FILE &&
+           !config->redis.saves_nothing;
+}
+
+/* Redis obeys `appendfsync` only with `appendonly yes`, which is not its default.  So the
+ * `everysec` of a stock redis.conf is nobody's choice. */
+bool config_redis_ignores_sync(const struct config *config)
+{
+    bool is_log_unasked =
+        config->source[CONFIG_ID_appendonly] == SOURCE_DEFAULT || relies_on_snapshots(config);
+    return config->redis.is_of_redis && is_log_unasked &&
+           config->source[CONFIG_ID_appendfsync] == SOURCE_FILE &&
+           config->appendfsync != AOF_SYNC_ALWAYS;
+}
+
+void config_redis_settle(struct config *config)
+{
+    if (config_redis_ignores_sync(config)) {
+        config->appendfsync = AOF_SYNC_ALWAYS;
+        config_redis_note(&config->redis.notes, "appendfsync");
+    }
+    if (relies_on_snapshots(config)) {
+        config->appendonly = true;
+        config_redis_note(&config->redis.notes, "appendonly");
+    }
+    notes_list(&config->redis.notes, &config->warnings);
 }

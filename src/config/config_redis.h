@@ -6,6 +6,9 @@
  * listed with the reasons at startup.  A setting is refused if ignoring it would weaken security or
  * lose data.
  *
+ * `appendonly` and `appendfsync` exist in both programs, but a file from Redis means something else
+ * by them.  config_redis_settle reads them so that minidb keeps at least what Redis kept.
+ *
  * Read next: config_redis.def, config_file.c.
  */
 #pragma once
@@ -18,6 +21,15 @@
 enum { CONFIG_REDIS_ROWS_MAX = 256 };
 struct config_redis_notes {
     bool has[CONFIG_REDIS_ROWS_MAX];
+};
+
+/* What a configuration file and its included files say, beside the values of options. */
+struct config_redis_file {
+    struct config_redis_notes notes;
+    /* It has a setting that only Redis knows. */
+    bool is_of_redis;
+    /* Its last `save` is `save ""`. */
+    bool saves_nothing;
 };
 
 enum config_redis_outcome {
@@ -36,6 +48,12 @@ enum config_redis_outcome config_redis_take(struct config_redis_notes *notes, st
                                             struct slice value, struct buffer *error);
 /* Marks a Redis setting to be listed as having no effect, whatever its value. */
 void config_redis_note(struct config_redis_notes *notes, const char *name);
-/* Appends the list of ignored Redis settings to `out`, with one line per reason.  Appends nothing
- * if there are none. */
-void config_redis_list(const struct config_redis_notes *notes, struct buffer *out);
+
+struct config;
+
+/* Returns true if the file's `appendfsync` is weaker than `always` and has no effect, because Redis
+ * would not have obeyed it.  It takes options that are not settled yet. */
+bool config_redis_ignores_sync(const struct config *config);
+/* Decides what the file's `appendonly` and `appendfsync` mean, once all sources are read.  Then it
+ * appends the list of Redis settings without effect to the warnings, with one line per reason. */
+void config_redis_settle(struct config *config);

@@ -138,24 +138,18 @@ void cluster_say_hello(struct cluster *cluster)
 
 /* ── durability ──────────────────────────────────────────────────────────────────────────────── */
 
-/* A majority's acknowledgement means little if a power loss can take the write back, so an operator
- * who wants a weaker `appendfsync` has to set it explicitly. */
-void cluster_choose_sync(struct cluster *cluster)
-{
-    struct config *config = cluster->config;
-    if (config->source[CONFIG_ID_appendfsync] == SOURCE_DEFAULT) {
-        config->appendfsync = AOF_SYNC_ALWAYS;
-    }
-    cluster_warn_of_sync(cluster);
-}
-
 void cluster_warn_of_sync(const struct cluster *cluster)
 {
-    if (cluster->meta.is_clustered && cluster->config->appendfsync != AOF_SYNC_ALWAYS) {
-        log_event(cluster->log, LOG_WARN, "appendfsync_relaxed",
-                  LOG_STR("meaning", "a power loss of several nodes at once may take "
-                                     "acknowledged writes"));
+    const struct config *config = cluster->config;
+    if (!config->appendonly || config->appendfsync == AOF_SYNC_ALWAYS) {
+        return;
     }
+    log_event(cluster->log, LOG_WARN, "appendfsync_relaxed",
+              LOG_STR("appendfsync", config_word(config, CONFIG_ID_appendfsync)),
+              LOG_STR("meaning", cluster->meta.is_clustered
+                                     ? "a power loss of several nodes at once may take "
+                                       "acknowledged writes"
+                                     : "a power loss may take acknowledged writes"));
 }
 
 /* ── the list of members ─────────────────────────────────────────────────────────────────────── */

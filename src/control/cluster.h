@@ -216,10 +216,7 @@ struct peer_ports cluster_ports(const struct cluster *cluster, uint64_t number);
  * cannot store it at the current cluster version. */
 void cluster_client_host_set(const struct cluster *cluster, struct member *member,
                              const char *host);
-/* Makes `appendfsync always` the default for a member, so that it acknowledges only synced writes.
- * An explicit setting is kept. */
-void cluster_choose_sync(struct cluster *cluster);
-/* Logs a warning if this node is a member and acknowledges writes before they are synced. */
+/* Logs a warning if this node acknowledges writes before they are synced. */
 void cluster_warn_of_sync(const struct cluster *cluster);
 /* Updates the HELLO message that tells other nodes this node's addresses and cluster. */
 void cluster_say_hello(struct cluster *cluster);

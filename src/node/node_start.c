@@ -546,9 +546,7 @@ static int node_serve(struct node *node, char *error, size_t error_size)
     node_tier_init(node);
     node->cluster.vitals = vitals_new();
     node_tell(node, "STATUS=loading the data");
-    if (node->cluster.meta.is_clustered) {
-        cluster_choose_sync(&node->cluster);
-    }
+    cluster_warn_of_sync(&node->cluster);
     bool has_data = node->cluster.data_dir != NULL;
     bool is_new = node->cluster.peers != NULL; /* has just joined */
     if (has_data) {

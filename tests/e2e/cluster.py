@@ -79,11 +79,13 @@ class Node:
 
     def environment(self):
         """Returns the node's environment.  It sets the groups by a variable and not by a flag,
-        because releases without that option ignore the variable."""
+        because releases without that option ignore the variable.  A cluster's only node syncs
+        as a harness.Server does."""
         groups = self.cluster.groups
         if self.cluster.is_sharded:
             groups = self.cluster.option("--partitions", 256)
-        return dict(os.environ, MINIDB_GROUPS=str(groups)) if groups else None
+        return {**os.environ, **({"MINIDB_GROUPS": str(groups)} if groups else {}),
+                **(harness.UNSYNCED if len(self.cluster.nodes) == 1 else {})}
 
     def start(self, wait=True):
         self.log_path = os.path.join(self.cluster.directory, f"n{self.number}.log")

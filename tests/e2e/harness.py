@@ -46,6 +46,8 @@ for _variable in [name for name in os.environ if name.startswith("MINIDBCLI_")]:
     del os.environ[_variable]
 START_S = 30
 WAIT_S = 60
+# This is a variable, so that a test's own flag overrides it.
+UNSYNCED = {"MINIDB_APPENDFSYNC": "everysec"}
 # Below the ports that the kernel gives to outgoing connections, which could take one meanwhile.
 # Suites that run side by side, each in a lane (run.py), find theirs in different quarters: a port
 # that was free when a suite asked may stay unused until its node starts, or starts again.
@@ -132,17 +134,23 @@ def read_log(process, path):
 
 
 class Server:
-    """One server process.  `kind` is "minidb", or "redis" for a real Redis to compare with."""
+    """One server process.  `kind` is "minidb", or "redis" for a real Redis to compare with.
+
+    A standalone minidb gets `appendfsync everysec`, because many tests send writes one by one.  It
+    keeps its own default with `is_synced`, with `--config`, and if it is meant for a cluster."""
 
     def __init__(self, *options: str, kind: str = "minidb", directory: str | None = None,
-                 env: dict[str, str] | None = None, program: str | None = None) -> None:
+                 env: dict[str, str] | None = None, program: str | None = None,
+                 is_synced: bool = False) -> None:
         self.program = program or ("redis-server" if kind == "redis" else MINIDB)
         self.kind = kind
         self.options = list(options)
         self.port = free_port()
         self.owns_directory = directory is None
         self.directory = directory or tempfile.mkdtemp(prefix="minidb-e2e-")
-        self.env = {**os.environ, **(env or {})}
+        is_synced = is_synced or any(word in ("--config", "--seed", "--cluster-port")
+                                     for word in options)
+        self.env = {**os.environ, **({} if is_synced else UNSYNCED), **(env or {})}
         self.process = None
 
     def command_line(self) -> list[str]:

@@ -39,7 +39,7 @@ class DurabilityCase(harness.TestCase):
 
     def server(self, *options):
         """Returns a server on this test's directory, which is stopped when the test ends."""
-        server = harness.Server(*options, directory=self.directory)
+        server = harness.Server(*options, directory=self.directory, is_synced=True)
         self.addCleanup(server.__exit__)
         return server
 
@@ -81,7 +81,7 @@ class Crashes(DurabilityCase):
         self.assertEqual(server.stop(), 0)
 
     def test_kill_always(self):
-        self.kill_rounds("--appendfsync", "always")
+        self.kill_rounds()
 
     def test_kill_everysec(self):
         self.kill_rounds("--appendfsync", "everysec")
@@ -119,6 +119,15 @@ class Crashes(DurabilityCase):
         server.kill()
         server.start()
         self.assertIn("clean_stop=false", last_line(server, "recovered"))
+
+    def test_a_node_that_does_not_sync_says_so(self):
+        with self.server() as server:
+            self.assertIn(b"aof_fsync:always", server.command("INFO", "persistence"))
+            self.assertEqual(last_line(server, "appendfsync_relaxed"), "")
+            server.command("CONFIG", "SET", "appendfsync", "no")
+            self.assertIn("appendfsync=no", last_line(server, "appendfsync_relaxed"))
+        with self.server("--appendfsync", "everysec") as server:
+            self.assertRegex(last_line(server, "appendfsync_relaxed"), "=everysec .*power loss")
 
     def test_nothing_is_kept_without_the_log(self):
         server = self.server("--appendonly", "no").start()

@@ -504,7 +504,7 @@ def without_majority(nodes: cluster.Cluster) -> dict:
 
 
 def take() -> dict:
-    with harness.Server() as server:
+    with harness.Server(is_synced=True) as server:
         with wire.Client(server.port) as client:
             names = client.call("CONFIG", "GET", "*")[::2]
             return {"names": [name.decode() for name in names], "options": options(client),

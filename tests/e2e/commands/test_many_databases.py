@@ -107,11 +107,9 @@ class Count(harness.TestCase):
         for value, expected in (("1025", 1025), ("100000", 4096), ("0", 16), ("-3", 16),
                                 ("many", 16), ("32 # sites", 16), ('""', 16)):
             with open(path, "w", encoding="ascii") as file:
-                file.write(f"databases {value}\nappendonly no\n")
+                file.write(f"databases {value}\n")
             with self.subTest(value), harness.Server("--config", path) as server:
                 self.assertEqual(count(server), expected)
-                # The line shows that the file is Redis's, where that setting keeps the data.
-                self.assertEqual(ask(server, "CONFIG", "GET", "appendonly")[1], b"yes")
 
     def test_a_queued_select_does_not_see_it_rise(self):
         server = self.enterContext(harness.Server())

@@ -44,6 +44,10 @@ CORRECTED = {
         "/groups/default was auto, is on-demand": "likewise",
     },
 }
+for _release in "0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0":
+    CORRECTED.setdefault((_release, "options"), {}).update({
+        "/appendfsync/default was everysec, is always": "a power loss takes no acknowledged write",
+    })
 
 
 class Interface(harness.TestCase):

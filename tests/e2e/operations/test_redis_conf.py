@@ -57,7 +57,7 @@ class RedisConf(harness.TestCase):
         """What CONFIG GET says of each setting: (redis-server's values, minidb's)."""
         answers = []
         for kind in ("redis", "minidb"):
-            server = harness.Server(kind=kind)
+            server = harness.Server(kind=kind, is_synced=True)
             words = server.command_line()
             server.command_line = lambda words=words, kind=kind: (
                 [words[0], self.path, "--port", words[2], "--dir", server.directory]
@@ -84,7 +84,57 @@ class RedisConf(harness.TestCase):
                          {name: redis[name] for name in names})
         self.assertIn(b"appendonly", minidb)
         self.assertEqual(minidb[b"appendonly"], b"yes")      # Redis would keep snapshots
-        self.assertLessEqual({"pidfile", "appendonly"}, self.without)
+        self.assertEqual(minidb[b"appendfsync"], b"always")  # Redis would keep no log to sync
+        self.assertLessEqual({"pidfile", "appendonly", "appendfsync"}, self.without)
+
+    def sync_of(self, *flags, then=()):
+        """Starts a node with the file, and returns its appendfsync.  `then` is set and saved."""
+        with harness.Server("--config", self.path, *flags) as server, \
+                wire.Client(server.port) as client:
+            sync = client.call("CONFIG", "GET", "appendfsync")[1].decode()
+            self.assertEqual("event=appendfsync_relaxed" in server.log(), sync != "always")
+            self.without = without_effect(server.log())
+            if then:
+                self.assertEqual(client.call("CONFIG", "SET", *then), b"OK")
+                self.assertEqual(client.call("CONFIG", "REWRITE"), b"OK")
+        return sync
+
+    def test_only_a_chosen_everysec_holds(self):
+        stock = "tcp-backlog 511\nappendonly no\nappendfsync everysec\n"
+        inner = os.path.join(self.home, "inner.conf")
+        with open(inner, "w", encoding="utf-8") as file:
+            file.write(stock)
+        for text in (stock, stock.replace("appendonly no\n", ""), f"include {inner}\n",
+                     f"appendonly yes\ninclude {inner}\n"):
+            with self.subTest(text):
+                self.write(text)
+                for flags in ("--appendfsync", "everysec"), ("--appendonly", "yes"):
+                    self.assertEqual(self.sync_of(*flags, then=("hz", "7")), "everysec")
+                    self.assertNotIn("appendfsync", self.without)
+                self.assertEqual(self.sync_of(then=("appendfsync", "everysec")), "always")
+                self.assertIn("appendfsync", self.without)
+                self.assertEqual(self.sync_of(then=("appendfsync", "always")), "everysec")
+                self.assertEqual(self.sync_of(), "always")
+
+    def test_a_rewrite_that_adds_a_setting_of_redis_keeps_everysec(self):
+        self.write("appendfsync everysec\n")
+        self.assertEqual(self.sync_of(then=("maxmemory-samples", "10")), "everysec")
+        self.assertEqual(self.sync_of(), "everysec")
+
+    def test_appendonly_no_keeps_what_redis_keeps(self):
+        for text in "appendonly no\n", 'appendonly no\nsave ""\n':
+            self.write(text)
+            kept = []
+            for kind in "redis", "minidb":
+                server = harness.Server(kind=kind, directory=tempfile.mkdtemp(dir=self.home))
+                words = [server.program, self.path, "--port", str(server.port), "--bind",
+                         "127.0.0.1", "--dir", server.directory]
+                server.command_line = lambda words=words: words
+                with server:
+                    self.assertEqual(server.command("SET", "k", "v"), b"OK")
+                with server:
+                    kept.append(server.command("GET", "k"))
+            self.assertEqual(kept, [None if "save" in text else b"v"] * 2)
 
     def test_every_setting_is_known(self):
         with harness.Server(kind="redis") as server, wire.Client(server.port) as client:

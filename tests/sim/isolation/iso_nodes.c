@@ -173,6 +173,7 @@ static void configure(const struct iso_plan *plan, struct iso_node *node, uint32
     option(node, "cluster-port", "8001");
     option(node, "partitions", "%d", ISO_TAGS);
     option(node, "groups", "%u", plan->groups);
+    option(node, "appendfsync", "%s", plan->nodes == 1 ? "everysec" : "always");
     option(node, "aof-segment-size", "1mb");
     option(node, "request-timeout", "%d", ISO_REQUEST_TIMEOUT_MS);
     option(node, "ordered-pipelines", "%s", plan->is_ordered ? "yes" : "no");

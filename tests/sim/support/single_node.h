@@ -119,11 +119,13 @@ static inline void machine_remove(struct machine *machine)
     machine_forget(machine);
 }
 
-/* The same in a world of its own. */
+/* The same in a world of its own, and with `appendfsync everysec`. */
 static inline struct machine *machine_make(uint64_t seed)
 {
     struct sim_options calm = sim_options_calm();
-    return machine_add(sim_world_new(seed, &calm), "node1");
+    struct machine *machine = machine_add(sim_world_new(seed, &calm), "node1");
+    option(machine, "appendfsync", "everysec");
+    return machine;
 }
 
 static inline void machine_free(struct machine *machine)

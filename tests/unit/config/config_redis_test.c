@@ -104,7 +104,9 @@ TEST(who_had_snapshots_in_redis_does_not_lose_everything)
     CHECK(appendonly("appendonly no\nclient-query-buffer-limit 1gb\n"));
     CHECK(appendonly("save \"\"\npidfile /run/r.pid\n"));
     CHECK(!appendonly("appendonly no\nsave \"\"\npidfile /run/r.pid\n"));
-    CHECK(!appendonly("appendonly no\nport 1\n")); /* minidb's own file says what it means */
+    CHECK(appendonly("appendonly no\nport 1\n"));
+    CHECK(appendonly("appendonly no\nsave \"\"\nsave 900 1\n"));
+    CHECK(!appendonly("save \"\"\nappendonly no\n"));
 }
 
 static void check_value(const char *text, const char *name, const char *expected)
@@ -142,6 +144,50 @@ TEST(values_mean_what_they_mean_in_redis)
                 "client-output-buffer-limit normal 0 0 0\n",
                 "client-output-buffer-limit",
                 "normal 0 0 0 slave 0 0 0 pubsub 33554432 8388608 60");
+}
+
+TEST(appendfsync_counts_only_where_redis_would_obey_it)
+{
+    check_value("pidfile p\nappendonly no\nappendfsync everysec", "appendfsync", "always");
+    check_value("appendfsync no\nno-appendfsync-on-rewrite yes", "appendfsync", "always");
+    check_value("appendfsync everysec\nprotected-mode yes", "appendfsync", "always");
+    check_value("pidfile p\nappendfsync everysec\nappendonly yes", "appendfsync", "everysec");
+    check_value("pidfile p\nappendonly yes\nappendfsync no", "appendfsync", "no");
+    /* All these settings are minidb's own, too. */
+    check_value("unixsocket s\ndatabases 32\nclient-query-buffer-limit 1gb\n"
+                "rename-command keys \"\"\nappendfsync everysec",
+                "appendfsync", "everysec");
+    without_effect("daemonize no\nappendfsync everysec",
+                   HEADING "  appendfsync: is always: as in Redis, this line counts only with "
+                           "'appendonly yes'\n");
+    without_effect("daemonize no\nappendfsync always", "");
+}
+
+static void check_saves_everysec(const char *text, const char *expected)
+{
+    struct config config;
+    struct buffer error = { 0 };
+    struct buffer written = { 0 };
+    struct config_changes changes;
+    struct slice pair[] = { slice_from("appendfsync"), slice_from("everysec") };
+    CHECK(parse(text, &config, &error));
+    CHECK_EQ(config_set(&config, pair, 1, &changes, &error), 0);
+    config_file_rewritten(&config, slice_from(text), &written);
+    buffer_append_byte(&written, '\0');
+    check_text(written.data, expected);
+    check_value(written.data, "appendfsync", "everysec");
+    buffer_free(&written);
+    buffer_free(&error);
+    config_deinit(&config);
+}
+
+TEST(a_rewrite_turns_the_log_on_only_where_appendfsync_needs_that)
+{
+    check_saves_everysec("pidfile p\nappendonly no\nappendfsync everysec\n",
+                         "pidfile p\nappendonly yes\nappendfsync everysec\n");
+    check_saves_everysec("appendfsync always\n", "appendfsync everysec\n");
+    check_saves_everysec("save \"\"\nappendonly no\nappendfsync no\n",
+                         "save \"\"\nappendonly no\nappendfsync everysec\n");
 }
 
 TEST(files_as_people_save_them)
@@ -214,12 +260,6 @@ TEST(lines_of_the_socket_may_have_comments_and_spaces)
     check_text(config.unixsocketgroup, "domain users");
     buffer_free(&error);
     config_deinit(&config);
-}
-
-TEST(an_empty_unixsocket_does_not_turn_the_log_on)
-{
-    CHECK(!appendonly("unixsocket \"\"\nappendonly no\n"));
-    CHECK(appendonly("unixsocket /run/r.sock\nappendonly no\n"));
 }
 
 TEST_MAIN

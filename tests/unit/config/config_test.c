@@ -89,7 +89,7 @@ TEST(defaults)
     CHECK_EQ(config.host.count, 1);
     CHECK(strcmp(config.host.items[0], "127.0.0.1") == 0);
     CHECK(strcmp(config.data_dir, "./data/node1") == 0);
-    CHECK_EQ(config.appendfsync, AOF_SYNC_EVERYSEC);
+    CHECK_EQ(config.appendfsync, AOF_SYNC_ALWAYS);
     CHECK_EQ(config.consistency, CONSISTENCY_STRONG);
     CHECK_EQ(config.client_output_limit.normal_bytes, CONFIG_OUTPUT_LIMIT_DEFAULT);
     CHECK_EQ(config.slowlog_log_slower_than, 10000);
@@ -521,12 +521,12 @@ TEST(config_set_is_all_or_nothing)
     struct buffer error = { 0 };
     struct config_changes changes;
     struct slice pairs[] = { slice_from("MaxClients"), slice_from("77"), slice_from("appendfsync"),
-                             slice_from("always"),     slice_from("hz"), slice_from("10") };
+                             slice_from("everysec"),   slice_from("hz"), slice_from("10") };
     const char *data_dir = config.data_dir;
     CHECK_EQ(config_set(&config, pairs, 3, &changes, &error), 0);
     CHECK(config.data_dir == data_dir); /* what did not change stays where it is */
     CHECK_EQ(config.maxclients, 77);
-    CHECK_EQ(config.appendfsync, AOF_SYNC_ALWAYS);
+    CHECK_EQ(config.appendfsync, AOF_SYNC_EVERYSEC);
     CHECK(changes.changed[CONFIG_ID_maxclients] && changes.changed[CONFIG_ID_appendfsync]);
     CHECK(!changes.changed[CONFIG_ID_hz] && !changes.changed[CONFIG_ID_port]);
     CHECK_EQ(error.size, 0);
