@@ -24,6 +24,8 @@ CLUSTER_LOAD = os.path.join(ROOT, "build/release/bench/cluster_load")
 # REDIS_SERVER may also name a valkey-server.
 REDIS = os.environ.get("REDIS_SERVER", "redis-server")
 MINIDB = os.path.join(ROOT, os.environ.get("MINIDB", "build/minidb"))
+# A first node then does not listen for an existing cluster.  Earlier releases ignore the variable.
+os.environ.setdefault("MINIDB_FOUND_ANYWAY", "yes")
 KEYS = 1_000_000
 VALUE_BYTES = 64
 KEY_BYTES = 16

@@ -28,6 +28,7 @@ fi
 declare -a pids=()
 declare -A names=()
 stopping=0
+first_seed=""
 
 say() { printf '%(%H:%M:%S)T  %s\n' -1 "$*"; }
 
@@ -35,18 +36,25 @@ say() { printf '%(%H:%M:%S)T  %s\n' -1 "$*"; }
 start_line() {
     local seed=""
     [ "$1" -gt 1 ] && seed=" --seed 127.0.0.1:8001"
+    [ "$1" = 1 ] && [ -n "$first_seed" ] && seed=" --seed $first_seed"
     echo "build/minidb --node-id node$1 --port $((7000 + $1)) --cluster-port $((8000 + $1))" \
         "--metrics-port $((page_port == 0 ? 0 : page_port + $1 - 1))" \
         "--data-dir ./data/node$1 --log-file ./data/node$1.log$seed"
 }
 
+has_data() { compgen -G "data/node$1/meta-[ab]" >/dev/null; }
+
+# An empty first node joins the others if they have data.  If none has, it need not listen for them.
 start_nodes() {
     local i
     mkdir -p data
+    for ((i = 2; i <= count; i++)); do
+        ! has_data 1 && has_data "$i" && first_seed=127.0.0.1:$((8000 + i))
+    done
     for ((i = 1; i <= count; i++)); do
         : >>"data/node$i.log"
         # shellcheck disable=SC2046  # The command line has to be split into words.
-        $(start_line "$i") "${options[@]}" 2>&3 &
+        MINIDB_FOUND_ANYWAY=yes $(start_line "$i") "${options[@]}" 2>&3 &
         pids+=("$!")
         names[$!]=$i
         [ "$i" = 1 ] && wait_for_first

@@ -85,6 +85,14 @@ groups:
           runbook_url: docs/operations/RECOVERY.md#a-history-has-forked
           description: Its files may be their only copy. Read them before you remove them.
 
+      - alert: MinidbSecondCluster
+        expr: minidb_second_cluster == 1
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} is alone, and another cluster expects a member at its address"
+          runbook_url: docs/operations/CLUSTER.md#a-first-node-without-its-disk
+          description: Its clients do not see that cluster's data. The event second_cluster names both clusters.
+
       - alert: MinidbPowerLossRecovered
         expr: time() - (minidb_power_loss_recovery_timestamp_seconds > 0) < 3600
         labels: { severity: ticket }

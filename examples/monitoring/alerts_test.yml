@@ -343,6 +343,23 @@ tests:
       - { eval_time: 5m, alertname: MinidbHistoryForked, exp_alerts: *forked }
       - { eval_time: 7m, alertname: MinidbHistoryForked }
 
+  - name: a node has founded a second cluster, and then joins the first
+    interval: 1m
+    input_series:
+      - series: minidb_second_cluster{instance="a"}
+        values: 0 0 1 1 0 0
+    alert_rule_test:
+      - { eval_time: 1m, alertname: MinidbSecondCluster }
+      - eval_time: 2m
+        alertname: MinidbSecondCluster
+        exp_alerts:
+          - exp_labels: { severity: page, instance: a }
+            exp_annotations:
+              summary: a is alone, and another cluster expects a member at its address
+              runbook_url: docs/operations/CLUSTER.md#a-first-node-without-its-disk
+              description: Its clients do not see that cluster's data. The event second_cluster names both clusters.
+      - { eval_time: 5m, alertname: MinidbSecondCluster }
+
   - name: replicas lack memory, then disk space, then only a drain waits, and a node is too small
     interval: 1m
     input_series:

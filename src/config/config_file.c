@@ -225,6 +225,7 @@ static bool words_assign(struct reading *reading, struct slice *words, int64_t c
         buffer_append_text(&value, i > 1 ? " " : "");
         buffer_append_slice(&value, words[i]);
     }
+    config_redis_paths_note(&reading->config->redis_paths, words[0], buffer_slice(&value));
     bool ok = value_assign(reading, id, words[0], buffer_slice(&value), why);
     buffer_free(&value);
     return ok;

@@ -5,6 +5,8 @@
 
 #include "config/config.h"
 
+#include <stdio.h>
+
 enum reason {
 #define REASON(id, text) REASON_##id,
 #define WITHOUT(reason, name, like_here)
@@ -86,6 +88,27 @@ void config_redis_note(struct config_redis_notes *notes, const char *name)
 {
     for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
         notes->has[i] |= strcmp(rows[i].name, name) == 0;
+    }
+}
+
+static void text_keep(char *to, size_t size, struct slice value)
+{
+    (void)snprintf(to, size, "%.*s", (int)value.size, value.size > 0 ? value.data : "");
+}
+
+void config_redis_paths_note(struct config_redis_paths *paths, struct slice name,
+                             struct slice value)
+{
+    if (config_name_equal(name, "dir")) {
+        text_keep(paths->dir, sizeof(paths->dir), value);
+    } else if (config_name_equal(name, "dbfilename")) {
+        text_keep(paths->dump, sizeof(paths->dump), value);
+    } else if (config_name_equal(name, "appendfilename")) {
+        text_keep(paths->log, sizeof(paths->log), value);
+    } else if (config_name_equal(name, "appenddirname")) {
+        text_keep(paths->log_folder, sizeof(paths->log_folder), value);
+    } else if (config_name_equal(name, "appendonly")) {
+        paths->is_log_off = slice_equal_nocase(value, "no");
     }
 }
 

@@ -16,6 +16,8 @@
 #include "base/buffer.h"
 #include "base/slice.h"
 
+struct config_redis_paths;
+
 /* The capacity of config_redis_notes, which marks the Redis settings to be listed at startup as
  * having no effect. */
 enum { CONFIG_REDIS_ROWS_MAX = 256 };
@@ -48,6 +50,9 @@ enum config_redis_outcome config_redis_take(struct config_redis_notes *notes, st
                                             struct slice value, struct buffer *error);
 /* Marks a Redis setting to be listed as having no effect, whatever its value. */
 void config_redis_note(struct config_redis_notes *notes, const char *name);
+/* Keeps a line of the configuration file in `paths`, if it says where Redis has its data. */
+void config_redis_paths_note(struct config_redis_paths *paths, struct slice name,
+                             struct slice value);
 
 struct config;
 

@@ -189,6 +189,9 @@ struct cluster {
     /* True once the other members have had their chance, at startup, to report that this node's log
      * is stale: all have answered, or `ask_until_ms` has passed. */
     bool has_asked_around;
+    /* When a member of another cluster last dialed this node while it was alone, by io_clock_ns, or
+     * 0 if none has. */
+    uint64_t foreigner_ns;
     /* True if the operator has told this node to found a new cluster from its own data. */
     bool refounds;
     /* True if the node cannot continue under its identity, and has to exit at once. */

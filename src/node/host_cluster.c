@@ -14,6 +14,7 @@
 #include "control/health/liveness.h"
 #include "control/health/replica_alerts.h"
 #include "control/leaders/leadership.h"
+#include "control/membership/identity.h"
 #include "control/recovery/power_loss.h"
 #include "control/status/self_report.h"
 #include "io/io.h"
@@ -350,6 +351,7 @@ void host_cluster_facts(const struct node *node, enum facts_wanted wanted, struc
     out->groups = node->cluster.consensus->count - 1;
     if (node->cluster.peers != NULL) {
         const struct peers_stats *stats = peers_stats(node->cluster.peers);
+        out->is_second_cluster = cluster_is_second(&node->cluster);
         out->cluster_links = stats->links_up;
         out->cluster_bytes_in = stats->bytes_in;
         out->cluster_bytes_out = stats->bytes_out;

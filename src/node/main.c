@@ -16,8 +16,10 @@
 #include "io/systemd_journal.h"
 #include "io/threads/io_threads.h"
 #include "node/check.h"
+#include "node/founding_guard.h"
 #include "node/node.h"
 #include "node/node_tls.h"
+#include "node/redis_files.h"
 #include "services/script/engine.h"
 #include "storage/data_dir_quarantine.h"
 
@@ -33,7 +35,7 @@ enum {
     CRASH_WAIT_US = 100000, /* a peer that writes to a dead process drops the link, unread */
 };
 
-static int serve(struct config *config);
+static int serve(struct config *config, struct slice command);
 static int check(int argc, char **argv);
 
 /* What a signal handler can reach. */
@@ -119,24 +121,51 @@ static int check_config(const struct config *config)
     return is_good ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
-/* Overwrites the passwords and the new names of commands among the flags, which every user of the
- * machine sees with `ps`. */
-static void passwords_hide(int argc, char **argv)
+/* Returns where the password or the new name of a command begins that the flag at `*at` gives, and
+ * moves `*at` to that argument.  Of any other argument it returns the end. */
+static char *secret_find(char **argv, int *at, bool *out_is_login)
 {
-    for (int i = 1; i < argc; i++) {
-        if (strncmp(argv[i], "--", 2) != 0) {
+    char *end = argv[*at] + strlen(argv[*at]);
+    if (strncmp(argv[*at], "--", 2) != 0) {
+        return end;
+    }
+    char *name = argv[*at] + 2;
+    size_t size = strcspn(name, "=");
+    int id = config_option_find(slice_make(name, size));
+    *out_is_login = id == CONFIG_ID_requirepass;
+    if (id >= 0 && config_option_at((enum config_id)id)->kind == CONFIG_PASSWORD) {
+        return name[size] == '=' ? name + size + 1 : argv[++*at];
+    }
+    if (config_name_equal(slice_make(name, size), CONFIG_RENAME_COMMAND)) {
+        *at += name[size] == '=' ? 1 : 2;
+        return argv[*at];
+    }
+    return end;
+}
+
+/* Overwrites the secrets among the flags, which every user of the machine sees with `ps`.  Writes
+ * the arguments to `command` for a shell, with a variable that has to be set for each secret. */
+static void passwords_hide(int argc, char **argv, struct buffer *command)
+{
+    unsigned secrets = 0;
+    for (int i = 0; i < argc; i++) {
+        int first = i;
+        bool is_login = false;
+        char *secret = secret_find(argv, &i, &is_login);
+        for (; first < i; first++) {
+            shell_word_append(command, slice_from(argv[first]));
+        }
+        if (secret[0] == '\0') {
+            shell_word_append(command, slice_from(argv[i]));
             continue;
         }
-        char *name = argv[i] + 2;
-        size_t size = strcspn(name, "=");
-        int id = config_option_find(slice_make(name, size));
-        if (id >= 0 && config_option_at((enum config_id)id)->kind == CONFIG_PASSWORD) {
-            char *value = name[size] == '=' ? name + size + 1 : argv[++i];
-            memset(value, '*', strlen(value));
-        } else if (config_name_equal(slice_make(name, size), CONFIG_RENAME_COMMAND)) {
-            i += name[size] == '=' ? 1 : 2;
-            memset(argv[i], '*', strlen(argv[i]));
+        buffer_printf(command, " %.*s", (int)(secret - argv[i]), argv[i]);
+        if (is_login) {
+            buffer_append_text(command, "\"${MINIDB_PASSWORD:?}\"");
+        } else {
+            buffer_printf(command, "\"${SECRET_%u:?}\"", ++secrets);
         }
+        memset(secret, '*', strlen(secret));
     }
 }
 
@@ -148,14 +177,15 @@ int main(int argc, char **argv)
     }
     struct config config = { 0 };
     struct buffer text = { 0 };
+    CLEANUP(buffer_free) struct buffer command = { 0 };
     enum config_outcome outcome = config_load(argc, argv, environ, &config, &text);
     int status = EXIT_SUCCESS;
     switch (outcome) {
     case CONFIG_SERVE:
-        passwords_hide(argc, argv);
+        passwords_hide(argc, argv, &command);
         thresholds.cold_bytes = (uint32_t)config.cold_value_size;
         print(stderr, &config.warnings);
-        status = lua_is_sound() ? serve(&config) : EXIT_FAILURE;
+        status = lua_is_sound() ? serve(&config, buffer_slice(&command)) : EXIT_FAILURE;
         break;
     case CONFIG_CHECK:
         print(stderr, &config.warnings);
@@ -309,15 +339,45 @@ static void sandbox_explain(const char *error, const char *path, bool is_file)
                   may_be_hidden ? "; below /home or /root, also ProtectHome=read-only" : "");
 }
 
+static void failure_tell(const struct config *config, struct log *log, struct slice error)
+{
+    if (config->log_file[0] != '\0') { /* else both would stand there */
+        log_event(log, LOG_ERROR, "start_failed", LOG_SLICE("reason", error));
+    }
+    log_flush(log, 1000);
+    (void)fprintf(stderr, "minidb: %.*s\n", (int)error.size, error.data);
+}
+
+/* Keeps a node from serving an empty database in the place of data that exists.  Returns 1 if it
+ * may start, 0 if it was stopped meanwhile, and otherwise a negative errno. */
+static int first_start_check(const struct config *config, struct io *io, struct log *log,
+                             struct slice command)
+{
+    CLEANUP(buffer_free) struct buffer error = { 0 };
+    CLEANUP(buffer_free) struct buffer advice = { 0 };
+    bool is_new = config->appendonly && data_dir_is_unused(io, config->data_dir);
+    bool founds = (is_new || !config->appendonly) && config->seed[0] == '\0';
+    int status = redis_files_check(config, io, log, founds, command, &error, &advice) ? 1 : -EEXIST;
+    if (status > 0 && is_new) {
+        status = founding_guard(config, io, log, &stop_signals, &error);
+    }
+    if (status < 0) {
+        failure_tell(config, log, buffer_slice(&error));
+        print(stderr, &advice);
+    }
+    return status;
+}
+
 /* A node's life, from its start to its end. */
 static int live(struct node *node, struct config *config, struct io *io, struct log *log)
 {
     char error[512] = "";
     int status = config->appendonly ? data_aside_finish(io, config->data_dir) : 0;
     if (status < 0) {
+        (void)snprintf(error, sizeof(error), "%s", strerror(-status));
         (void)fprintf(stderr, "minidb: %s: cannot set its old files aside: %s\n", config->data_dir,
-                      strerror(-status));
-        sandbox_explain(strerror(-status), config->data_dir, /* is_file= */ false);
+                      error);
+        sandbox_explain(error, config->data_dir, /* is_file= */ false);
         return status;
     }
     status = node_start(node, config, io, log, error, sizeof(error));
@@ -339,11 +399,7 @@ static int live(struct node *node, struct config *config, struct io *io, struct 
         _exit(EXIT_SUCCESS); /* nothing was written, and to free it all would only take time */
     }
     if (status < 0 && error[0] != '\0') {
-        if (config->log_file[0] != '\0') { /* else both would stand there */
-            log_event(log, LOG_ERROR, "start_failed", LOG_STR("reason", error));
-        }
-        log_flush(log, 1000);
-        (void)fprintf(stderr, "minidb: %s\n", error);
+        failure_tell(config, log, slice_from(error));
         if (!node->is_serving && strstr(error, config->data_dir) != NULL) {
             sandbox_explain(error, config->data_dir, /* is_file= */ false);
         }
@@ -382,7 +438,7 @@ static struct io *machine_wrap(struct io *io, const struct config *config,
     return config->chaos ? io_chaos_new(io) : io;
 }
 
-static int serve(struct config *config)
+static int serve(struct config *config, struct slice command)
 {
     struct io_tls_policy policy;
     struct io *io = tls_load(config, &policy) ? machine_open() : NULL;
@@ -413,10 +469,11 @@ static int serve(struct config *config)
     }
     catch_signals(io, log);
     static struct node node; /* large: not for the stack */
-    do {
+    status = first_start_check(config, io, log, command);
+    while (status > 0) {
         status = live(&node, config, io, log);
         status = status == 0 ? begin_anew(config, &node, io, log) : status;
-    } while (status > 0);
+    }
     ignore_signals();
     io_free(io);
     log_close(log);

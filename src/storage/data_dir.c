@@ -141,6 +141,11 @@ static const char *path_of(const struct data_dir *dir, char *to, const char *nam
     return to;
 }
 
+static bool is_data_file(const char *name)
+{
+    return strncmp(name, "aof-", 4) == 0 || strncmp(name, "snap-", 5) == 0;
+}
+
 /* ── opening ─────────────────────────────────────────────────────────────────────────────────── */
 
 static enum data_dir_result open_error(char *detail, size_t detail_size, const char *what,
@@ -197,6 +202,34 @@ enum data_dir_result data_dir_open(struct io *io, const char *path, bool read_on
     }
     *out_dir = dir;
     return result;
+}
+
+bool data_dir_is_unused(struct io *io, const char *path)
+{
+    CLEANUP(buffer_free) struct buffer names = { 0 };
+    struct io_file_op list = { .kind = IO_FILE_LIST, .path = path, .list = &names };
+    bool has_copy = false;
+    (void)io_file_run(io, &list);
+    for (size_t at = 0; at < names.size; at += strlen(names.data + at) + 1) {
+        const char *name = names.data + at;
+        if (is_data_file(name)) {
+            return false;
+        }
+        has_copy |= strcmp(name, COPY_NAMES[0]) == 0 || strcmp(name, COPY_NAMES[1]) == 0;
+    }
+    if (!has_copy) {
+        return true;
+    }
+    struct data_dir_meta *meta = mem_alloc(sizeof(*meta));
+    struct data_dir *dir = NULL;
+    char detail[256];
+    enum data_dir_result result =
+        data_dir_open(io, path, /* read_only= */ true, meta, &dir, detail, sizeof(detail));
+    bool is_unused = result == DATA_DIR_EXISTING && load_u64(meta->cluster_id) != 0 &&
+                     !meta->is_clustered && meta->aof_segment == 0;
+    data_dir_close(dir);
+    mem_free(meta);
+    return is_unused;
 }
 
 bool data_dir_is_copied(const struct data_dir *dir)
@@ -444,7 +477,7 @@ static bool has_data(struct data_dir *dir)
     bool found = count < 0; /* cannot tell: do not guess */
     const char *name = names.data;
     for (int64_t i = 0; i < count && !found; i++, name += strlen(name) + 1) {
-        found = strncmp(name, "aof-", 4) == 0 || strncmp(name, "snap-", 5) == 0;
+        found = is_data_file(name);
     }
     buffer_free(&names);
     return found;

@@ -87,6 +87,9 @@ struct data_dir; /* holds the lock */
 enum data_dir_result data_dir_open(struct io *io, const char *path, bool read_only,
                                    struct data_dir_meta *meta, struct data_dir **out_dir,
                                    char *detail, size_t detail_size);
+/* Returns true unless a node has served from this directory, or has begun to join a cluster with
+ * it.  A start that failed before it opened its log does not count.  Nothing is changed. */
+bool data_dir_is_unused(struct io *io, const char *path);
 /* Writes the older copy, syncs file and directory.  < 0: -errno. */
 [[nodiscard]] int data_dir_write(struct data_dir *dir, const struct data_dir_meta *meta);
 /* After a write that has failed: the next start may find the new contents all the same. */

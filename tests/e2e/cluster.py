@@ -84,7 +84,8 @@ class Node:
         groups = self.cluster.groups
         if self.cluster.is_sharded:
             groups = self.cluster.option("--partitions", 256)
-        return {**os.environ, **({"MINIDB_GROUPS": str(groups)} if groups else {}),
+        return {**os.environ, **harness.FOUND_AT_ONCE,
+                **({"MINIDB_GROUPS": str(groups)} if groups else {}),
                 **(harness.UNSYNCED if len(self.cluster.nodes) == 1 else {})}
 
     def start(self, wait=True):

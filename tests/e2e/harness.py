@@ -44,6 +44,9 @@ for _variable, _path in PEERS.values():
 # A developer's own variables would lead minidb-cli to a real cluster.
 for _variable in [name for name in os.environ if name.startswith("MINIDBCLI_")]:
     del os.environ[_variable]
+# With this a first node does not listen for an existing cluster before it founds one.  It is a
+# variable and not a flag, because releases without that option ignore the variable.
+FOUND_AT_ONCE = {"MINIDB_FOUND_ANYWAY": "yes"}
 START_S = 30
 WAIT_S = 60
 # This is a variable, so that a test's own flag overrides it.
@@ -150,7 +153,8 @@ class Server:
         self.directory = directory or tempfile.mkdtemp(prefix="minidb-e2e-")
         is_synced = is_synced or any(word in ("--config", "--seed", "--cluster-port")
                                      for word in options)
-        self.env = {**os.environ, **({} if is_synced else UNSYNCED), **(env or {})}
+        self.env = {**os.environ, **({} if is_synced else UNSYNCED),
+                    **(FOUND_AT_ONCE if "--cluster-port" in options else {}), **(env or {})}
         self.process = None
 
     def command_line(self) -> list[str]:

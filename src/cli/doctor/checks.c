@@ -702,7 +702,7 @@ const struct doctor_check doctor_checks[] = {
     { "zones", OF_CLUSTER, zones, "docs/start/PRODUCTION.md",
       "The failure of one rack or data center can take a majority with it." },
     { "seed", OF_MEMBER, seed, "docs/start/PRODUCTION.md#start-them",
-      "After the loss of its disk, the node begins a second, empty cluster." },
+      "Without its disk the node cannot rejoin, and may found a second cluster." },
     { "clocks", OF_CLUSTER, clocks, "docs/operations/MONITORING.md#the-clock",
       "Keys and locks expire early or late when the leader changes." },
     { "leases", OF_MEMBER, leases, "docs/start/PRODUCTION.md#leases",

@@ -199,6 +199,7 @@ void member_on_peer_events(struct cluster *cluster)
         bool is_early = strstr(complaint, "belongs to no cluster yet") != NULL;
         log_event(cluster->log, is_early ? LOG_INFO : LOG_WARN, "peer_refused", LOG_SELDOM,
                   LOG_STR("reason", complaint));
+        cluster_hear_foreigner(cluster);
     }
 }
 

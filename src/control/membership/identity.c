@@ -302,6 +302,31 @@ bool cluster_has_asked_around(struct cluster *cluster)
     return true;
 }
 
+bool cluster_is_second(const struct cluster *cluster)
+{
+    const uint64_t alert_ns = UINT64_C(60000000000);
+    return cluster->foreigner_ns != 0 && cluster->members.count == 1 &&
+           io_clock_ns(cluster->io) < cluster->foreigner_ns + alert_ns;
+}
+
+void cluster_hear_foreigner(struct cluster *cluster)
+{
+    struct peer_hello self;
+    cluster_hello(cluster, &self);
+    const struct peer_hello *other = peers_foreigner(cluster->peers);
+    if (other == NULL || cluster->members.count != 1) {
+        return;
+    }
+    if (!cluster_is_second(cluster)) {
+        log_event(cluster->log, LOG_ERROR, "second_cluster", LOG_STR("cluster", self.cluster),
+                  LOG_STR("other_cluster", other->cluster), LOG_STR("node", other->node),
+                  LOG_STR("host", other->host), LOG_U64("port", other->cluster_port),
+                  LOG_STR("meaning", "another cluster expects one of its members at this address, "
+                                     "and has neither this node's data nor its writes"));
+    }
+    cluster->foreigner_ns = io_clock_ns(cluster->io);
+}
+
 void cluster_give_way(struct cluster *cluster, const char *reason)
 {
     if (!cluster->has_given_way) {

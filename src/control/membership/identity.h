@@ -42,5 +42,11 @@ void cluster_hear_verdict(struct cluster *cluster);
  * out.  Until then this node takes no part in any decision. */
 bool cluster_has_asked_around(struct cluster *cluster);
 void cluster_begin_asking(struct cluster *cluster);
+/* Raises an alert if a member of another cluster has dialed this node while it is alone, since it
+ * has then probably founded a second cluster in that member's place.  Anybody can send a greeting,
+ * so the node goes on. */
+void cluster_hear_foreigner(struct cluster *cluster);
+/* Returns true while that alert lasts. */
+bool cluster_is_second(const struct cluster *cluster);
 /* Makes the node exit after the next turn of the loop, because another node has its identity. */
 void cluster_give_way(struct cluster *cluster, const char *reason);

@@ -286,6 +286,21 @@ static bool is_reachable(const struct peer_link *link, const struct peer_hello *
     return io_toward(peers->io, link->socket, &peers->links[link->place], next);
 }
 
+static void foreigner_note(struct peers *peers, const struct peer_hello *hello)
+{
+    if (hello->cluster[0] != '\0' && strcmp(hello->cluster, peers->options.self.cluster) != 0) {
+        peers->foreigner = *hello;
+        peers->has_foreigner = true;
+    }
+}
+
+const struct peer_hello *peers_foreigner(struct peers *peers)
+{
+    bool has_foreigner = peers->has_foreigner;
+    peers->has_foreigner = false;
+    return has_foreigner ? &peers->foreigner : NULL;
+}
+
 /* They have said who they are. */
 static void hello_take(struct peer_link *link, const struct heard *heard)
 {
@@ -299,6 +314,7 @@ static void hello_take(struct peer_link *link, const struct heard *heard)
     }
     link->hello = heard->hello;
     link->channel = heard->hello.channel;
+    foreigner_note(link->peers, &link->hello);
     size_t answer_at = link->output.size;
     const char *text = "";
     const char *code = secret_check(link, &text);

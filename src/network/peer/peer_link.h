@@ -223,6 +223,9 @@ struct peers {
     char complaint[LINK_REASON_MAX + 200];
     uint64_t complaint_ns; /* when one was given */
     bool has_complaint;    /* since then */
+    /* This is what peers_foreigner returns next, if `has_foreigner` is set. */
+    struct peer_hello foreigner;
+    bool has_foreigner;
 };
 
 /* ── peer_link.c ─────────────────────────────────────────────────────────────────────────────── */

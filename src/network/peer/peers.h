@@ -298,6 +298,10 @@ bool peers_link_next(const struct peers *peers, uint32_t *at, struct peer_link_i
 const char *peers_trouble(const struct peers *peers, uint64_t number, enum peer_channel channel);
 /* That trouble is another process of this node: it lives, or is being asked whether it does. */
 bool peers_is_contested(const char *trouble);
+/* Returns the latest HELLO with which a member of another cluster has dialed this node, or NULL if
+ * none has come since the last call.  It is unproved, even with a secret.  It is valid until the
+ * next peers_ call. */
+const struct peer_hello *peers_foreigner(struct peers *peers);
 /* The latest refusal or bad frame as one line for the log, or NULL: none, or one was given less
  * than a second ago.  Valid until the next peers_ call. */
 const char *peers_complaint(struct peers *peers);

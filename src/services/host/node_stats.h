@@ -186,6 +186,8 @@ struct host_facts {
     /* The number of groups held here with acknowledged writes that their leader lacks, and of
      * folders in which such lost writes were set aside (control/moves/diverged_log_handling.h). */
     uint32_t raft_contradicted, forks_aside;
+    /* The node is alone, and another cluster dials it (control/membership/identity.h). */
+    bool is_second_cluster;
     /* When the cluster last recovered by itself from a power loss, in seconds since 1970, or 0
      * (control/recovery/power_loss.h). */
     uint64_t power_loss_recovered_s;
