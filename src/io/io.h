@@ -37,7 +37,7 @@ uint64_t io_random(struct io *io);
  * one after a crash of the process.  NUL-terminated; empty when the machine does not say. */
 enum { IO_MACHINE_BOOT_BYTES = 40 };
 void io_machine_boot(struct io *io, char out[IO_MACHINE_BOOT_BYTES]);
-/* The machine is a virtual one, as far as it says: it may be paused, and its clocks with it. */
+/* The machine is not known to be physical: it may be paused, and its clocks with it. */
 bool io_is_virtual(struct io *io);
 
 /* Returns how many processors this process could use at the first call.  0: there are no threads at
@@ -47,6 +47,8 @@ uint32_t io_processors(struct io *io);
 struct io_quota {
     uint64_t memory_bytes;
     uint64_t millicores; /* thousandths of a processor's time */
+    /* The machine's physical memory, or 0 if it has no end, as in the simulator. */
+    uint64_t machine_bytes;
 };
 /* Read afresh at each call, from some files. */
 struct io_quota io_quota(struct io *io);

@@ -42,7 +42,9 @@ void log_note_lend(const struct node *node, struct recovery_options *options)
 {
     if (node->log_note != NULL) {
         volatile uint64_t *words = node->log_note->words;
-        options->noted_end = words[WORD_START] == node->cluster.meta.boots ? words[WORD_END] : 0;
+        uint64_t start = words[WORD_START];
+        options->has_note = start != 0 && start == node->cluster.meta.boots;
+        options->noted_end = options->has_note ? words[WORD_END] : 0;
         options->end_note = &words[WORD_END];
     }
 }

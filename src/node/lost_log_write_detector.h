@@ -10,6 +10,9 @@
  * Only such a proof counts.  A missing note proves nothing, because containers and service managers
  * delete notes, and a supposed power loss of a majority needs all members back.
  *
+ * On a machine that hides its boot id, a valid note also proves that there was no reboot.  There a
+ * missing note does leave a power loss possible.
+ *
  * A note is named after the directory's identity and the time at which its lock file was made.  So
  * a copy of the files has a note of its own.  It shares the original's note if the file system does
  * not keep that time, or if the whole volume was cloned block by block.

@@ -153,13 +153,11 @@ static int open_data_dir(struct node *node, char *error, size_t error_size)
 static int note_start(struct node *node, const struct recovery_result *result)
 {
     struct data_dir_meta *meta = &node->cluster.meta;
+    recovery_stamp_loss(result, meta);
     meta->boots++;
     meta->clean = false;
     uint64_t segment = aof_stats(node->shard.aof).segment_number;
     meta->aof_segment = segment != 0 ? segment : meta->aof_segment; /* 0: the disk is full */
-    if (result->has_lost_cache) {
-        recovery_stamp_lost_cache(meta);
-    }
     recovery_stamp(node->io, result->suspects == 0, node->config->appendfsync, meta);
     if (meta->is_clustered) {
         meta->clustered_sequence = result->clustered_sequence;

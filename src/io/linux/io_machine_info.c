@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <sched.h>
@@ -29,9 +30,15 @@ void io_machine_read_boot(char *out)
     out[strcspn(out, "\n")] = '\0';
 }
 
-/* Detects a virtual machine on x86 by the CPU flag "hypervisor" or by Xen's directory.  Other
- * architectures do not tell reliably, so they are assumed to be virtual, which is the safe
- * answer. */
+bool io_machine_lacks_hypervisor(const char *cpuinfo)
+{
+    const char *flags = strstr(cpuinfo, "\nflags");
+    return flags != NULL && strchr(flags + 1, '\n') != NULL && strstr(flags, " hypervisor") == NULL;
+}
+
+/* Detects a virtual machine on x86 by the CPU flag "hypervisor" or by Xen's directory.  A machine
+ * that hides either place is assumed to be virtual, which is the safe answer.  So are other
+ * architectures, which do not tell reliably. */
 bool io_machine_is_virtual(void)
 {
 #if defined(__x86_64__)
@@ -39,10 +46,18 @@ bool io_machine_is_virtual(void)
      * 3000. */
     char processor[4096];
     io_machine_read_head("/proc/cpuinfo", processor, sizeof(processor));
-    return strstr(processor, " hypervisor ") != NULL || access("/sys/hypervisor/type", F_OK) == 0;
+    bool lacks_xen = access("/sys/kernel", F_OK) == 0 &&
+                     access("/sys/hypervisor/type", F_OK) != 0 && errno == ENOENT;
+    return !io_machine_lacks_hypervisor(processor) || !lacks_xen;
 #else
     return true;
 #endif
+}
+
+/* The C library asks the kernel by a system call, so this works without /proc. */
+uint64_t io_machine_memory_bytes(void)
+{
+    return (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
 }
 
 static uint32_t processors_allowed(void)
@@ -177,9 +192,10 @@ struct io_quota io_machine_quota(void)
     char membership[8192];
     io_machine_read_head("/proc/self/cgroup", membership, sizeof(membership));
     struct io_quota quota = io_machine_quota_of(membership, "/sys/fs/cgroup");
-    uint64_t memory_bytes = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
+    uint64_t memory_bytes = io_machine_memory_bytes();
     return (struct io_quota){
         .memory_bytes = quota.memory_bytes < memory_bytes ? quota.memory_bytes : 0,
         .millicores = quota.millicores / 1000 < processors_allowed() ? quota.millicores : 0,
+        .machine_bytes = memory_bytes,
     };
 }

@@ -16,6 +16,10 @@ void io_machine_read_head(const char *path, char *out, size_t size);
 /* Writes the kernel's boot id to `out`, using at most IO_MACHINE_BOOT_BYTES including the NUL. */
 void io_machine_read_boot(char *out);
 bool io_machine_is_virtual(void);
+/* Returns true if this beginning of /proc/cpuinfo has a whole line of flags, and no hypervisor
+ * among them. */
+bool io_machine_lacks_hypervisor(const char *cpuinfo);
+uint64_t io_machine_memory_bytes(void);
 /* Returns the number of processors that the process can use, given its CPU affinity and cgroup
  * quota.  The result is at least 1. */
 uint32_t io_machine_processors(void);

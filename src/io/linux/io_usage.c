@@ -53,15 +53,25 @@ uint64_t io_addresses_left(void)
     return mapped_left < data_left ? mapped_left : data_left;
 }
 
-struct io_headroom io_headroom_read(void)
+/* Where /proc/meminfo is hidden, all that this process has not taken counts as available.  The free
+ * memory that the kernel tells otherwise would leave out the page cache. */
+static uint64_t available_bytes(void)
 {
     static const char name[] = "MemAvailable:";
     char text[256]; /* it is the third line */
     io_machine_read_head("/proc/meminfo", text, sizeof(text));
     const char *line = strstr(text, name);
+    if (line != NULL) {
+        return strtoull(line + strlen(name), NULL, 10) * 1024;
+    }
+    uint64_t all = io_machine_memory_bytes(), own = statm_bytes(STATM_RESIDENT);
+    return all > own ? all - own : 0;
+}
+
+struct io_headroom io_headroom_read(void)
+{
     return (struct io_headroom){
-        .available_bytes =
-            line != NULL ? strtoull(line + strlen(name), NULL, 10) * 1024 : UINT64_MAX,
+        .available_bytes = available_bytes(),
         .address_bytes = io_addresses_left(),
     };
 }
@@ -74,14 +84,13 @@ void io_usage_read(struct io_usage *out_usage)
     memset(&children, 0, sizeof(children));
     (void)getrusage(RUSAGE_SELF, &self);
     (void)getrusage(RUSAGE_CHILDREN, &children);
-    uint64_t page_bytes = (uint64_t)sysconf(_SC_PAGESIZE);
     *out_usage = (struct io_usage){
         .cpu_user_us = microseconds(self.ru_utime),
         .cpu_system_us = microseconds(self.ru_stime),
         .cpu_user_children_us = microseconds(children.ru_utime),
         .cpu_system_children_us = microseconds(children.ru_stime),
         .resident_bytes = statm_bytes(STATM_RESIDENT),
-        .system_memory_bytes = (uint64_t)sysconf(_SC_PHYS_PAGES) * page_bytes,
+        .system_memory_bytes = io_machine_memory_bytes(),
         .process_id = (uint32_t)getpid(),
     };
 }

@@ -15,7 +15,7 @@ struct io_usage {
 };
 
 /* What the kernel would still give to the process, cgroups aside.  UINT64_MAX: there is no such
- * limit, or the kernel does not tell. */
+ * limit. */
 struct io_headroom {
     uint64_t available_bytes; /* of the machine's memory, without swapping */
     uint64_t address_bytes;   /* under RLIMIT_AS and RLIMIT_DATA */

@@ -475,6 +475,30 @@ static int look_around(struct recovery *recovery)
     return recovery->lanes != NULL && recovery_lanes_failed(recovery->lanes) ? gather(recovery) : 0;
 }
 
+/* These stand in the meta file in place of a boot id, and no machine has a boot of such a name.
+ * The first says that the machine has hidden its id, and the others that writes may be lost.  An
+ * empty name tells of a failed sync. */
+static const char BOOT_HIDDEN[] = "hidden";
+static const char BOOT_LOST_CACHE[] = "lost-cache";
+static const char BOOT_LOST_POWER[] = "lost-power";
+
+/* Returns true if the machine has run without a break since the log was last written.  If it hides
+ * its boot id, or did so then, the last process's note is the proof: no tmpfs outlasts a boot. */
+static bool has_kept_power(const struct recovery *recovery)
+{
+    const struct data_dir_meta *meta = recovery->options->meta;
+    const char *then = meta->machine_boot;
+    char now[IO_MACHINE_BOOT_BYTES];
+    io_machine_boot(recovery->io, now);
+    if (now[0] != '\0' && strcmp(then, BOOT_HIDDEN) != 0) {
+        return data_dir_kept_power(recovery->io, meta);
+    }
+    /* A node that has just joined has no note, and has never written the log. */
+    bool is_same_boot = recovery->options->has_note || meta->boots == 0;
+    return is_same_boot && then[0] != '\0' && strcmp(then, BOOT_LOST_CACHE) != 0 &&
+           strcmp(then, BOOT_LOST_POWER) != 0;
+}
+
 static int replay_log(struct recovery *recovery)
 {
     int status = aof_reader_open(recovery->io, recovery->options->dir,
@@ -482,7 +506,8 @@ static int replay_log(struct recovery *recovery)
     if (status < 0) {
         return fail(recovery, status, "cannot read the log");
     }
-    if (data_dir_kept_power(recovery->io, recovery->options->meta)) {
+    recovery->result->has_kept_power = has_kept_power(recovery);
+    if (recovery->result->has_kept_power) {
         aof_reader_trust_written(recovery->reader);
     }
     struct aof_record record;
@@ -711,7 +736,7 @@ static bool has_lost_power(struct recovery *recovery)
     const struct data_dir_meta *meta = recovery->options->meta;
     bool was_lax = meta->was_lax || recovery->options->sync != AOF_SYNC_ALWAYS;
     return recovery->result->has_lost_cache ||
-           (was_lax && !meta->clean && !data_dir_kept_power(recovery->io, meta));
+           (was_lax && !meta->clean && !recovery->result->has_kept_power);
 }
 
 /* Files are numbered from 1.  What a node gave up while it was alone is no loss. */
@@ -793,18 +818,24 @@ void recovery_stamp(struct io *io, bool is_settled, enum aof_sync sync, struct d
     bool is_lax = sync != AOF_SYNC_ALWAYS;
     if (is_settled) {
         io_machine_boot(io, meta->machine_boot);
+        if (meta->machine_boot[0] == '\0') {
+            memcpy(meta->machine_boot, BOOT_HIDDEN, sizeof(BOOT_HIDDEN));
+        }
         meta->was_lax = is_lax;
     } else {
         meta->was_lax |= is_lax;
     }
 }
 
-/* No machine has a boot of this name.  An empty name stays, because it tells of a failed sync. */
-void recovery_stamp_lost_cache(struct data_dir_meta *meta)
+/* A power loss needs its mark too, since the next start would take this process's note for a proof
+ * that there was none. */
+void recovery_stamp_loss(const struct recovery_result *result, struct data_dir_meta *meta)
 {
-    meta->was_lax = true;
-    if (meta->machine_boot[0] != '\0') {
-        (void)snprintf(meta->machine_boot, sizeof(meta->machine_boot), "lost-cache");
+    bool is_lost = result->has_lost_cache || (!result->has_kept_power && !meta->clean);
+    meta->was_lax |= result->has_lost_cache;
+    if (is_lost && meta->machine_boot[0] != '\0') {
+        (void)snprintf(meta->machine_boot, sizeof(meta->machine_boot), "%s",
+                       result->has_lost_cache ? BOOT_LOST_CACHE : BOOT_LOST_POWER);
     }
 }
 

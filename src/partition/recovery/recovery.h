@@ -38,6 +38,8 @@ struct recovery_options {
     /* The last process has written all records below this one (node/lost_log_write_detector.h), or
      * it is 0. */
     uint64_t noted_end;
+    /* True if the last process's note is still there, even if it names no end. */
+    bool has_note;
     volatile uint64_t *end_note; /* It becomes aof_options.end_note. */
 };
 
@@ -53,6 +55,7 @@ struct recovery_result {
     uint64_t damages;
     bool is_torn;        /* an unacknowledged tail was left behind */
     bool has_lost_cache; /* The log ends before recovery_options.noted_end. */
+    bool has_kept_power; /* The machine is known to have run on since the log was written. */
     uint64_t next_segment;
     uint64_t newest_ms; /* time of the last entry read; 0: there was none */
     uint64_t took_ms;
@@ -102,6 +105,6 @@ bool recovery_is_settled(const struct consensus *consensus);
  * fields keep their old values, so that a crash does not make it look sound.  For the same reason a
  * stop may only be called clean when the node is settled. */
 void recovery_stamp(struct io *io, bool is_settled, enum aof_sync sync, struct data_dir_meta *meta);
-/* Makes the meta file's contents look as after a power loss, for as long as recovery_stamp keeps
- * those fields.  A start calls it before that function if recovery_result.has_lost_cache. */
-void recovery_stamp_lost_cache(struct data_dir_meta *meta);
+/* If the recovery has found that power or cache was lost, makes the meta file's contents say so for
+ * as long as recovery_stamp keeps those fields.  A start calls it before it changes any of them. */
+void recovery_stamp_loss(const struct recovery_result *result, struct data_dir_meta *meta);

@@ -55,6 +55,16 @@ static struct io_quota quota_of(const char *membership, const struct file *files
         CHECK_EQ(quota.millicores, thousandths);                                                   \
     } while (0)
 
+TEST(only_a_whole_line_of_flags_shows_that_there_is_no_hypervisor)
+{
+    CHECK(io_machine_lacks_hypervisor("processor\t: 0\nflags\t\t: fpu vmx lahf_lm\nbugs\t:\n"));
+    CHECK(!io_machine_lacks_hypervisor("processor\t: 0\nflags\t\t: fpu hypervisor lahf_lm\n"));
+    CHECK(!io_machine_lacks_hypervisor("processor\t: 0\nflags\t\t: fpu hypervisor\n"));
+    CHECK(!io_machine_lacks_hypervisor("processor\t: 0\nflags\t\t: fpu vme"));
+    CHECK(!io_machine_lacks_hypervisor("processor\t: 0\n"));
+    CHECK(!io_machine_lacks_hypervisor(""));
+}
+
 TEST(a_container_of_version_2)
 {
     ALLOWS(1 << 30, 1500, "0::/\n", { "memory.max", "1073741824\n" }, { "memory.high", "max\n" },
