@@ -6,6 +6,8 @@
 #include "base/compare.h"
 
 enum { LOOSE_MAX = 32 };
+/* A time in microseconds is a thousand times too large, and no real gap comes near this factor. */
+enum { FAR_FACTOR = 100 };
 
 static const struct slice no_key = { "", 0 };
 
@@ -361,6 +363,14 @@ static bool is_ignored(const struct series *series, struct series_sample sample)
            sample.time - series->newest <= series->settings.ignored_ms &&
            series_last(series, &last) &&
            fabs(sample.value - last.value) <= series->settings.ignored_difference;
+}
+
+bool series_is_far_ahead(const struct series *series, uint64_t time, uint64_t now_ms)
+{
+    uint64_t retention_ms = series->settings.retention_ms;
+    return retention_ms > 0 &&
+           time > (unsigned __int128)FAR_FACTOR * max_u64(series->newest, now_ms) &&
+           time - series->newest > retention_ms && !series_is_empty(series);
 }
 
 enum series_outcome series_add(struct series *series, struct series_sample sample,

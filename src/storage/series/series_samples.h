@@ -70,6 +70,9 @@ enum series_outcome {
     SERIES_BLOCKED,
 };
 
+/* Returns true if a sample at `time` would expire all others, and is so far beyond both them and
+ * `now_ms` that its time must be in another unit. */
+bool series_is_far_ahead(const struct series *series, uint64_t time, uint64_t now_ms);
 /* Adds a sample as TS.ADD does.  Only the first two outcomes change the series. */
 enum series_outcome series_add(struct series *series, struct series_sample sample,
                                enum series_policy policy);

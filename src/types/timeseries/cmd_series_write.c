@@ -150,6 +150,13 @@ static void edit_end_and_pass_on(struct command_ctx *ctx, struct edit *edit, enu
 static void add_and_end(struct command_ctx *ctx, struct edit *edit, struct series_sample sample,
                         enum series_policy policy, enum key_event event)
 {
+    if (!series_admits(ctx, &edit->series, sample.time)) {
+        edit_end(ctx, edit, event);
+        reply_error(ctx->reply,
+                    "ERR TSDB: Timestamp is so far in the future that all other samples "
+                    "would expire; it must be in milliseconds");
+        return;
+    }
     enum series_outcome outcome = series_add(&edit->series, sample, policy);
     edit->items.is_changed |= outcome == SERIES_APPENDED || outcome == SERIES_UPSERTED;
     struct buffer changes = { 0 };

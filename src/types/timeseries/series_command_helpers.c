@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "command/command.h"
+#include "storage/series/series_samples.h"
 
 bool series_refuses(struct command_ctx *ctx, const char *error)
 {
@@ -76,6 +77,14 @@ static void reply_as_status(struct reply *reply, double value)
         magnitude_format(value, to);
     }
     reply_status(reply, text);
+}
+
+/* A standby, a restore and an import repeat what their source has accepted, and keep expired keys
+ * for the same reason. */
+bool series_admits(const struct command_ctx *ctx, const struct series *series, uint64_t time)
+{
+    return LIKELY(!series_is_far_ahead(series, time, ctx->now_ms)) || ctx->keeps_expired ||
+           !command_has(ctx, FEATURE_FAR_SAMPLES);
 }
 
 void series_reply_value(struct reply *reply, double value)

@@ -20,6 +20,9 @@ extern const char series_wrong_type[];
 const char *series_entry_error(const struct kv_entry *entry);
 /* Opens an existing series for reading.  Returns false after replying with an error. */
 [[nodiscard]] bool series_open(struct command_ctx *ctx, struct slice key, struct series *out);
+/* Returns false if the command must not add a sample at `time`, because that is a slip which would
+ * erase the series. */
+bool series_admits(const struct command_ctx *ctx, const struct series *series, uint64_t time);
 
 /* Writes a sample's value: a double, which in RESP2 is a status such as 1.5E-1 or NaN. */
 void series_reply_value(struct reply *reply, double value);

@@ -293,14 +293,18 @@ static void serve_run(struct command_ctx *ctx)
     }
 }
 
-/* Returns the number of closed buckets that have changed the series. */
-static uint32_t changes_apply(struct series *series, struct slice changes, bool *is_changed)
+/* Returns the number of closed buckets that have changed the series.  A bucket that would erase it
+ * is dropped, like one that is older than its retention. */
+static uint32_t changes_apply(const struct command_ctx *ctx, struct series *series,
+                              struct slice changes, bool *is_changed)
 {
     uint32_t closed = 0;
     struct series_change change;
     for (size_t at = 0; at + sizeof(change) <= changes.size; at += sizeof(change)) {
         memcpy(&change, changes.data + at, sizeof(change));
-        bool has_effect = series_change_apply(series, change);
+        bool is_admitted =
+            change.kind == SERIES_BUCKETS_DELETED || series_admits(ctx, series, change.start);
+        bool has_effect = is_admitted && series_change_apply(series, change);
         closed += has_effect && change.kind == SERIES_BUCKET_CLOSED;
         *is_changed |= has_effect;
     }
@@ -337,7 +341,7 @@ void ts_step_command(struct command_ctx *ctx)
         series_links_set(&series, ctx->argv[3]);
         items.is_changed = true;
     } else if (series_source(&series, &source) && slice_equal(source, ctx->argv[3])) {
-        closed = changes_apply(&series, ctx->argv[4], &items.is_changed);
+        closed = changes_apply(ctx, &series, ctx->argv[4], &items.is_changed);
     }
     db_items_end(ctx, key, &items);
     for (; closed > 0; closed--) {
