@@ -176,6 +176,16 @@ groups:
           runbook_url: docs/operations/TROUBLESHOOTING.md#alerts
           description: At max-data, or without it at maxmemory, writes that need more room are refused.
 
+      # Nobody has chosen this limit, and only more memory or more nodes raise it, which takes time.
+      - alert: MinidbMachineFillingUp
+        expr: minidb_memory_used_bytes / (minidb_machine_limit_bytes > 0) > 0.7
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of what its machine can hold"
+          runbook_url: docs/operations/MEMORY.md#without-maxmemory
+          description: At that limit writes are refused, and nothing is evicted. Add memory or nodes, or delete keys.
+
       - alert: MinidbMachineMemoryLow
         expr: minidb_memory_resident_bytes / minidb_machine_memory_bytes > 0.9
         for: 5m
@@ -183,7 +193,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has taken {{ $value | humanizePercentage }} of the memory"
           runbook_url: docs/operations/MEMORY.md#set-a-limit
-          description: The machine may end the process. Set maxmemory, add nodes, or delete keys.
+          description: The machine may end the process. Set a lower maxmemory, add nodes, or delete keys.
 
       # A scan misses too, but its values do not come back soon after they have left.
       - alert: MinidbHotKeysDoNotFit

@@ -121,7 +121,28 @@ tests:
                 The others serve its partitions as long as each has a majority. Bring the node back; in
                 a cluster of four or more it is replaced after down-replace-after.
 
-  - name: without maxmemory there is no limit to come near
+  - name: a bare machine warns well before it pages, and a chosen limit does not
+    interval: 1m
+    input_series:
+      - { series: 'minidb_memory_used_bytes{instance="bare"}', values: 60x9 75x30 }
+      - { series: 'minidb_memory_limit_bytes{instance="bare"}', values: 100x40 }
+      - { series: 'minidb_machine_limit_bytes{instance="bare"}', values: 100x40 }
+      - { series: 'minidb_memory_used_bytes{instance="chosen"}', values: 75x40 }
+      - { series: 'minidb_memory_limit_bytes{instance="chosen"}', values: 100x40 }
+      - { series: 'minidb_machine_limit_bytes{instance="chosen"}', values: 0x40 }
+    alert_rule_test:
+      - { eval_time: 20m, alertname: MinidbMachineFillingUp }
+      - { eval_time: 30m, alertname: MinidbMemoryNearLimit }
+      - eval_time: 30m
+        alertname: MinidbMachineFillingUp
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: bare }
+            exp_annotations:
+              summary: "bare uses 75% of what its machine can hold"
+              runbook_url: docs/operations/MEMORY.md#without-maxmemory
+              description: At that limit writes are refused, and nothing is evicted. Add memory or nodes, or delete keys.
+
+  - name: a limit of 0 is none to come near
     interval: 1m
     input_series:
       - series: minidb_memory_used_bytes{instance="a"}

@@ -114,6 +114,7 @@ void cluster_hello(const struct cluster *cluster, struct peer_hello *out)
         .cluster_version = has_cluster_id(&cluster->meta) ? cluster->meta.cluster_version : 0,
         .version_min = VERSION_OLDEST,
         .version_max = VERSION_NEWEST,
+        .is_machine_full = cluster->upgrade.is_machine_full,
     };
     memcpy(out->node, self.id, sizeof(out->node));
     memcpy(out->host, self.host, sizeof(out->host));

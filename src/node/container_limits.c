@@ -4,8 +4,10 @@
 #include "node/container_limits.h"
 
 #include "base/compare.h"
+#include "base/features.h"
 #include "base/mem.h"
 #include "changes/changes.h"
+#include "control/membership/upgrade.h"
 #include "io/linux/io_usage.h"
 #include "io/log.h"
 #include "network/peer/peer_memory.h"
@@ -19,10 +21,11 @@ enum {
     SPARE_SHARE = 4,
     /* Without maxmemory, at least this much memory is kept in reserve, but never more than half. */
     SPARE_BYTES_MIN = 64 << 20,
-    /* 1/LAST_SHARE of the container's memory is always kept in reserve, whatever maxmemory says. */
+    /* 1/LAST_SHARE of the container's memory is always kept in reserve, whatever maxmemory says.
+     * So is that share of the machine's, if there is no limit. */
     LAST_SHARE = 10,
-    /* Memory is sampled early once 1/SAMPLE_SHARE of the container's memory has been allocated
-     * since the last sample. */
+    /* Memory is sampled early once 1/SAMPLE_SHARE of the guarded memory has been allocated since
+     * the last sample. */
     SAMPLE_SHARE = 128,
     SEGMENT_SHARE = 32,
     /* While a node imports another cluster's data or is in a standby cluster, it may exceed
@@ -52,21 +55,26 @@ static const uint64_t READ_EVERY_NS = 1000000000;
 
 static uint64_t limit_of(const struct node *node, const struct config *config, bool takes_copy);
 
+static uint64_t ceiling_within(uint64_t memory)
+{
+    return memory - memory / LAST_SHARE;
+}
+
 static uint64_t ceiling_of(const struct container *container)
 {
-    return container->quota.memory_bytes - container->quota.memory_bytes / LAST_SHARE;
+    return ceiling_within(container->quota.memory_bytes);
 }
 
 static void quota_read(struct node *node)
 {
     struct container *container = &node->container;
     struct io_quota quota = io_quota(node->io);
-    if (quota.memory_bytes == container->quota.memory_bytes &&
-        quota.millicores == container->quota.millicores) {
+    bool is_same = quota.memory_bytes == container->quota.memory_bytes &&
+                   quota.millicores == container->quota.millicores;
+    container->quota = quota;
+    if (is_same) {
         return;
     }
-    container->quota = quota;
-    container->counter = quota.memory_bytes != 0 ? mem_thread_counter() : NULL;
     log_event(node->log, LOG_INFO, "cgroup_limits", LOG_U64("memory_bytes", quota.memory_bytes),
               LOG_U64("millicores", quota.millicores),
               LOG_U64("maxmemory_effective", container_maxmemory(node)));
@@ -75,6 +83,50 @@ static void quota_read(struct node *node)
 static uint64_t minus(uint64_t a, uint64_t b)
 {
     return a - min_u64(a, b);
+}
+
+/* Returns the machine's memory if nothing else limits the node, and otherwise 0. */
+static uint64_t bare_bytes(const struct node *node)
+{
+    const struct container *container = &node->container;
+    bool has_limit = container->quota.memory_bytes != 0 || node->config->maxmemory != 0 ||
+                     node->config->max_data != 0;
+    return has_limit ? 0 : min_u64(container->quota.machine_bytes, container->address_bytes);
+}
+
+/* Buffers of clients lower this limit, unlike a container's, for which clients are closed. */
+uint64_t container_machine_limit(const struct node *node)
+{
+    const struct container *container = &node->container;
+    uint64_t ceiling = ceiling_within(bare_bytes(node));
+    return ceiling - min_u64(container->uncounted_bytes + container->client_bytes, ceiling / 2);
+}
+
+static bool applies_machine_limit(const struct node *node)
+{
+    return !node->cluster.meta.is_clustered ||
+           feature_is_on(node->cluster.meta.cluster_version, FEATURE_MACHINE_LIMIT);
+}
+
+uint64_t container_any_limit(const struct node *node)
+{
+    uint64_t machine = applies_machine_limit(node) ? container_machine_limit(node) : 0;
+    return machine != 0 ? machine : container_maxmemory(node);
+}
+
+static void machine_limit_follow(struct node *node)
+{
+    struct budget *budget = &node->evict.budget;
+    uint64_t limit = container_machine_limit(node);
+    bool is_full = limit != 0 && budget_used(budget) > limit;
+    bool applies = applies_machine_limit(node);
+    budget_set_machine_limit(budget, applies ? limit : 0, ceiling_within(bare_bytes(node)));
+    upgrade_note_machine(&node->cluster, is_full && !applies);
+    if (is_full && applies) {
+        log_event(node->log, LOG_WARN, "machine_full", LOG_SELDOM,
+                  LOG_U64("machine_bytes", bare_bytes(node)),
+                  LOG_STR("meaning", "writes that need memory are refused"));
+    }
 }
 
 /* Returns the bytes that keys share because of COPY.  They will be allocated when one of the keys
@@ -125,17 +177,19 @@ void container_lend_room(struct node *node)
     node->shard.promises.evict = &node->evict;
 }
 
-/* The log's default segment size is reduced in a small container, because a start reads a whole
- * segment at a time in addition to all the data. */
+/* The log's default segment size is reduced in a small container or machine, because a start reads
+ * a whole segment at a time in addition to all the data. */
 void container_start(struct node *node)
 {
     struct config *config = node->config;
     struct io_usage usage;
     io_usage_read(&usage);
-    node->container.machine_bytes = min_u64(usage.system_memory_bytes, io_addresses_left());
+    node->container.address_bytes = io_addresses_left();
+    node->container.machine_bytes =
+        min_u64(usage.system_memory_bytes, node->container.address_bytes);
     container_sample(node);
     uint64_t memory =
-        config->max_data != 0 ? limit_of(node, config, false) : node->container.quota.memory_bytes;
+        config->max_data != 0 ? limit_of(node, config, false) : node->container.guarded_bytes;
     uint64_t mebibytes = max_u64((memory / SEGMENT_SHARE) >> 20, 1);
     if (memory != 0 && config->source[CONFIG_ID_aof_segment_size] == SOURCE_DEFAULT) {
         config->aof_segment_size = min_u64(config->aof_segment_size, mebibytes << 20);
@@ -179,6 +233,32 @@ void container_sample_budget(struct node *node)
                       queries_held_bytes(node->front.queries));
 }
 
+/* Measures the memory that the kernel counts, and the budget does not. */
+static void pages_sample(struct node *node)
+{
+    struct container *container = &node->container;
+    uint64_t guarded = container->quota.memory_bytes + bare_bytes(node);
+    if (guarded != container->guarded_bytes) {
+        container->guarded_bytes = guarded;
+        container->counter = guarded != 0 ? mem_thread_counter() : NULL;
+    }
+    if (container->counter == NULL) {
+        return;
+    }
+    container->sampled_at = *container->counter;
+    uint64_t active = mem_active_bytes();
+    uint64_t resident = mem_resident_bytes();
+    /* Client buffers are left out so that they block no write.  Clients are closed to make room for
+     * data instead (clients_most). */
+    container->uncounted_bytes =
+        minus(active, budget_memory(&node->evict.budget) + container->client_bytes);
+    /* The allocator keeps freed pages for some seconds and the kernel counts them as used, so they
+     * are purged near the limit. */
+    if (resident > ceiling_within(guarded) && resident > active + guarded / LAST_SHARE / 2) {
+        (void)relief_ask(&node->relief);
+    }
+}
+
 void container_sample(struct node *node)
 {
     struct container *container = &node->container;
@@ -193,28 +273,14 @@ void container_sample(struct node *node)
     if (node->server != NULL) {
         container_limit_clients(node);
     }
-    if (container->counter == NULL) {
-        return;
-    }
-    container->sampled_at = *container->counter;
-    uint64_t active = mem_active_bytes();
-    uint64_t resident = mem_resident_bytes();
-    /* Client buffers are left out so that they block no write.  Clients are closed to make room for
-     * data instead (clients_most). */
-    container->uncounted_bytes =
-        minus(active, budget_memory(&node->evict.budget) + container->client_bytes);
-    /* The allocator keeps freed pages for some seconds and the kernel counts them as used, so they
-     * are purged near the container's limit. */
-    if (resident > ceiling_of(container) &&
-        resident > active + container->quota.memory_bytes / LAST_SHARE / 2) {
-        (void)relief_ask(&node->relief);
-    }
+    pages_sample(node);
+    machine_limit_follow(node);
 }
 
 bool container_wants_sample(const struct container *container)
 {
-    return container->counter != NULL && *container->counter - container->sampled_at >
-                                             container->quota.memory_bytes / SAMPLE_SHARE;
+    return container->counter != NULL &&
+           *container->counter - container->sampled_at > container->guarded_bytes / SAMPLE_SHARE;
 }
 
 uint64_t container_memory(const struct node *node)

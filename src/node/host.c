@@ -90,7 +90,8 @@ static void facts_of_usage(const struct node *node, struct host_facts *out)
     node_tier_facts(node, &budget, &out->tier);
     out->memory_in_transit = node->container.transit_bytes;
     out->memory_limit = node->config->maxmemory;
-    out->memory_limit_effective = container_maxmemory(node);
+    out->memory_limit_effective = container_any_limit(node);
+    out->memory_limit_machine = container_machine_limit(node);
 }
 
 static void facts_of_checkup(const struct node *node, struct host_checkup *out)
@@ -124,7 +125,8 @@ static void facts_of_process(const struct node *node, struct host_facts *out)
     out->redelivered = node->dispatch.redelivery.returned;
     out->redeliver_dropped = node->dispatch.redelivery.dropped;
     out->redeliver_unsettled = redeliver_unsettled(&node->dispatch);
-    out->evicts = node->config->maxmemory_policy != MAXMEMORY_NOEVICTION;
+    out->evicts = node->config->maxmemory_policy != MAXMEMORY_NOEVICTION &&
+                  container_machine_limit(node) == 0;
     out->maxmemory_policy = config_word(node->config, CONFIG_ID_maxmemory_policy);
     out->defrag_moved = node->defrag.moved;
     out->is_defragmenting = node->defrag.is_running;

@@ -429,9 +429,9 @@ static void evict(struct node *node, uint64_t now_ns)
 static uint8_t memory_percent(struct node *node)
 {
     const struct budget *budget = &node->evict.budget;
-    uint8_t percent = leader_hints_percent(budget_used(budget), budget->limit);
+    uint8_t percent = leader_hints_percent(budget_used(budget), budget_any_limit(budget));
     if (node->config->maxmemory == 0 && !budget->is_tiered && percent < MEMORY_AT_LIMIT) {
-        return 0; /* a container's limit is news to others only when it is reached */
+        return 0; /* a limit that no option has set is news to others only when it is reached */
     }
     return percent > MEMORY_AT_LIMIT && !evict_is_full(&node->evict) ? MEMORY_AT_LIMIT : percent;
 }

@@ -47,6 +47,10 @@ static uint64_t number_of(struct slice info, const char *name)
 
 static struct limit limit_of(struct slice info)
 {
+    if (number_of(info, "maxmemory_machine") != 0) {
+        /* The machine's limit evicts nothing, and has no room to lend. */
+        return (struct limit){ .option = "maxmemory" };
+    }
     bool has_tier = number_of(info, "max_data") != 0;
     struct limit limit = {
         .option = has_tier ? "max-data" : "maxmemory",

@@ -222,15 +222,25 @@ static void durability(struct checker *checker, const struct doctor_node *node)
     }
 }
 
-/* Checks that the disk can hold a full node.  The space of the node's own files counts as
- * available, and its two generations of snapshots are estimated. */
+/* Returns true if the node has only the limit that it gives itself on a bare machine.  Releases
+ * before 0.9.0 have none, and lack the fact. */
+static bool has_machine_limit(struct checker *checker, const struct doctor_node *node)
+{
+    const char *limit =
+        doctor_fact_find(checker_sheet(checker, node, FROM_INFO), "maxmemory_machine");
+    return limit != NULL && strcmp(limit, "0") != 0;
+}
+
+/* Checks that the disk can hold a full node, or without a chosen limit its data.  The space of the
+ * node's own files counts as available, and its two generations of snapshots are estimated. */
 static void disk(struct checker *checker, const struct doctor_node *node)
 {
     if (option_is(checker, node, "appendonly", "no")) {
         return;
     }
     double data = info(checker, node, "data_in_memory") + info(checker, node, "data_on_disk_only");
-    double memory = info(checker, node, "maxmemory_effective");
+    double memory =
+        has_machine_limit(checker, node) ? 0 : info(checker, node, "maxmemory_effective");
     double max_data = info(checker, node, "max_data");
     double log = checker_number(checker, node, FROM_OPTIONS, "snapshot-log-size");
     double segment = checker_number(checker, node, FROM_OPTIONS, "aof-segment-size");
@@ -428,12 +438,14 @@ static void chaos(struct checker *checker, const struct doctor_node *node)
 
 /* ── limits ──────────────────────────────────────────────────────────────────────────────────── */
 
-/* Checks that maxmemory is set and safe; a container's memory limit counts as maxmemory.  The
- * suggested limit suits the smallest machine, so that all nodes can use it. */
+/* Checks that a safe limit is in force.  The machine's does not suit a cache, since it evicts
+ * nothing.  The suggested limit suits the smallest machine, so that all nodes can use it. */
 static void maxmemory(struct checker *checker, const struct doctor_node *node)
 {
     double machine = info(checker, node, "total_system_memory");
-    bool is_unset = info(checker, node, "maxmemory_effective") == 0;
+    bool is_unset = info(checker, node, "maxmemory_effective") == 0 ||
+                    (has_machine_limit(checker, node) &&
+                     !option_is(checker, node, "maxmemory-policy", "noeviction"));
     if (!is_unset && info(checker, node, "maxmemory") <= 0.8 * machine) {
         return;
     }
@@ -732,7 +744,7 @@ const struct doctor_check doctor_checks[] = {
     { "chaos", OF_NODE, chaos, "docs/operations/FAULTS.md",
       "One command can crash the node, or cut it off." },
     { "maxmemory", OF_NODE, maxmemory, "docs/operations/MEMORY.md#set-a-limit",
-      "As the data grows, the kernel kills all its replicas at about the same time." },
+      "As the data grows, the kernel kills its replicas together, or a cache refuses writes." },
     { "maxclients", OF_MEMBER, maxclients, "docs/operations/ADMIN.md#a-node-at-maxclients",
       "After a failover, clients are refused." },
     { "redeliver", OF_NODE, redeliver, "docs/applications/QUEUES.md#redeliver",

@@ -178,12 +178,12 @@ struct fit_node footprints_measure(struct cluster *cluster)
                     [RESOURCE_DATA] = data,
                     [RESOURCE_RESIDENT] = beside + (budget->is_tiered ? budget->staying_bytes : 0),
                     [RESOURCE_DISK] = files } },
-        .is_cache = evict->is_on && !evict->how.only_volatile,
+        .is_cache = evict->is_on && !evict->how.only_volatile && budget->machine.bytes == 0,
     };
     /* A node may exceed this memory limit while it takes a copy of another cluster, but only
      * temporarily. */
     node.limit.bytes[budget->is_tiered ? RESOURCE_DATA : RESOURCE_MEMORY] =
-        shard->keyspace.maxmemory;
+        shard->keyspace.maxmemory != 0 ? shard->keyspace.maxmemory : budget->machine.ceiling_bytes;
     node.limit.bytes[RESOURCE_RESIDENT] = budget->is_tiered ? budget->staying_max : 0;
     if (cluster->disk.free_bytes >= 0) {
         node.limit.bytes[RESOURCE_DISK] = max_u64((uint64_t)cluster->disk.free_bytes + files, 1);

@@ -73,10 +73,22 @@ static void list_add(struct buffer *list, const char *id)
     buffer_printf(list, "%s%s", list->size > 0 ? ", " : "", id);
 }
 
+void upgrade_note_machine(struct cluster *cluster, bool is_full)
+{
+    if (is_full != cluster->upgrade.is_machine_full) {
+        cluster->upgrade.is_machine_full = is_full;
+        cluster_say_hello(cluster);
+    }
+}
+
 enum upgrade_readiness upgrade_readiness(const struct cluster *cluster, struct buffer *advice)
 {
     struct buffer old = { 0 };
     struct buffer unheard = { 0 };
+    struct buffer full = { 0 };
+    if (cluster->upgrade.is_machine_full) {
+        list_add(&full, cluster->meta.node_id);
+    }
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         const struct member *member = &cluster->members.items[i];
         if (member->number == cluster->consensus->options.node || member->state == MEMBER_LEFT) {
@@ -88,6 +100,8 @@ enum upgrade_readiness upgrade_readiness(const struct cluster *cluster, struct b
             list_add(&unheard, member->id);
         } else if (hello->version_max < VERSION_NEWEST) {
             list_add(&old, member->id);
+        } else if (hello->is_machine_full) {
+            list_add(&full, member->id);
         }
     }
     if (old.size > 0) {
@@ -98,12 +112,20 @@ enum upgrade_readiness upgrade_readiness(const struct cluster *cluster, struct b
         buffer_printf(advice, "start %.*s (no answer) with minidb " MINIDB_VERSION ", ",
                       (int)unheard.size, unheard.data);
     }
+    if (full.size > 0) {
+        buffer_printf(advice,
+                      "free memory or set maxmemory on %.*s (the machine is so full that writes "
+                      "would be refused), ",
+                      (int)full.size, full.data);
+    }
     enum upgrade_readiness readiness = old.size > 0       ? UPGRADE_TOO_OLD
                                        : unheard.size > 0 ? UPGRADE_UNHEARD
+                                       : full.size > 0    ? UPGRADE_TOO_FULL
                                                           : UPGRADE_READY;
     buffer_printf(advice, "%srun CLUSTER UPGRADE", readiness == UPGRADE_READY ? "" : "then ");
     buffer_free(&old);
     buffer_free(&unheard);
+    buffer_free(&full);
     return readiness;
 }
 
@@ -137,9 +159,11 @@ static enum upgrade_readiness advise(struct cluster *cluster)
     char *to = cluster->upgrade.advice;
     if (snprintf(to, UPGRADE_ADVICE_BYTES, "%.*s", (int)advice.size, advice.data) >=
         UPGRADE_ADVICE_BYTES) {
-        (void)snprintf(to, UPGRADE_ADVICE_BYTES,
-                       "let all nodes run minidb " MINIDB_VERSION
-                       " (NODES shows which do), then run CLUSTER UPGRADE");
+        (void)snprintf(to, UPGRADE_ADVICE_BYTES, "%s",
+                       readiness == UPGRADE_TOO_FULL
+                           ? "free memory or set maxmemory on the nodes that CLUSTER UPGRADE names"
+                           : "let all nodes run minidb " MINIDB_VERSION
+                             " (NODES shows which do), then run CLUSTER UPGRADE");
     }
     buffer_free(&advice);
     return readiness;

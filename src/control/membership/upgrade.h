@@ -5,6 +5,7 @@
  * The leader of the meta group decides it, at CLUSTER UPGRADE or with `auto-upgrade`.  It proposes
  * the newest version when it has applied all of its log, and every member is connected to it and
  * runs a program that supports that version.  Nodes that join later are checked against the result.
+ * It waits for a member that would refuse writes at that version, since there is no way back.
  *
  * A node learns of the decision from the meta group's log, or sooner from any member that knows it
  * (network/peer/peer_version.c).  It writes its meta files first, and only then logs, sends or
@@ -27,6 +28,8 @@ struct upgrade {
     char advice[UPGRADE_ADVICE_BYTES];
     /* True if the cluster was ready for the upgrade at the last check, and that has been logged. */
     bool was_ready;
+    /* True if this member is above the machine's limit, which it does not apply yet. */
+    bool is_machine_full;
     /* The time at which to retry the upgrade after the meta files could not be written. */
     uint64_t retry_ms;
 };
@@ -40,6 +43,9 @@ void upgrade_step(struct cluster *cluster);
 /* Adopts a newer cluster version that the meta group has decided or another member has announced.
  * Returns false if it could not be written to disk. */
 bool upgrade_follow(struct cluster *cluster);
+/* Tells the other members whether this one is above the machine's limit (node/container_limits.h)
+ * that the upgrade would apply. */
+void upgrade_note_machine(struct cluster *cluster, bool is_full);
 
 enum upgrade_readiness {
     UPGRADE_READY,
@@ -47,6 +53,8 @@ enum upgrade_readiness {
     UPGRADE_UNHEARD,
     /* A member still runs the previous release. */
     UPGRADE_TOO_OLD,
+    /* A member's machine is so full that the upgrade would stop writes. */
+    UPGRADE_TOO_FULL,
 };
 /* Returns whether the cluster version could be raised now, and appends to `advice` what the
  * operator has to do next. */

@@ -321,6 +321,9 @@ static enum link_received frame_take(struct peer_link *link, const struct peer_f
                    ? LINK_RECEIVED_OTHER
                    : frame_bad(link, "a frame of a move that is not under way");
     }
+    if (frame->kind == KIND_PING || frame->kind == KIND_PONG) {
+        link->hello.is_machine_full = frame->flags & PING_MACHINE_FULL;
+    }
     if (frame->kind == KIND_STAMP) {
         if (link->peers->options.clock != NULL && link->channel != PEER_JOIN) {
             stamp_hear(link->peers->options.clock, word);
@@ -424,6 +427,9 @@ void link_send_word(struct peer_link *link, uint8_t kind, uint64_t word)
 {
     char *body = link_frame_begin(link, kind, INTERNAL_BYTES);
     if (body != NULL) {
+        if ((kind == KIND_PING || kind == KIND_PONG) && link->peers->options.self.is_machine_full) {
+            link->frame_flags = PING_MACHINE_FULL;
+        }
         store_u64(body, word);
         link_frame_end(link, INTERNAL_BYTES);
     }

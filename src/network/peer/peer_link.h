@@ -55,6 +55,9 @@ enum {
     INTERNAL_BYTES = 8,
 };
 
+/* The flag of a ping or a pong that repeats peer_hello.is_machine_full. */
+enum { PING_MACHINE_FULL = 1 };
+
 static_assert(PEER_RAFT == 0 && (int)PEER_CLIENT == MEMBER_DIALS - 1, "they index member.dials");
 
 enum link_state {

@@ -142,9 +142,15 @@ void peers_set_self(struct peers *peers, const struct peer_hello *self)
     bool is_same = old->number == self->number && old->incarnation == self->incarnation &&
                    strcmp(old->cluster, self->cluster) == 0;
     bool has_risen = self->cluster_version > old->cluster_version;
+    bool has_news = self->is_machine_full != old->is_machine_full;
     peers->options.self = *self;
     if (has_risen) {
         peers_version_risen(peers);
+    }
+    for (uint32_t i = 0; has_news && i < peers->places_used; i++) {
+        if (peers->links[i] != NULL && peers->links[i]->channel == PEER_RAFT) {
+            link_send_word(peers->links[i], KIND_PING, peers->now_ns);
+        }
     }
     for (uint32_t i = 0; !is_same && i < peers->places_used; i++) {
         struct peer_link *link = peers->links[i];

@@ -60,6 +60,7 @@ static bool may_be_missing(const struct hello_member *member)
            member->offset == offsetof(struct peer_hello, ports.tls) ||
            member->offset == offsetof(struct peer_hello, ports.sentinel) ||
            member->offset == offsetof(struct peer_hello, ports.replica) ||
+           member->offset == offsetof(struct peer_hello, is_machine_full) ||
            member->offset == offsetof(struct peer_hello, tunnel_from) ||
            member->offset == offsetof(struct peer_hello, tunnel_to);
 }
@@ -77,6 +78,7 @@ static const struct hello_member hello_shorts[] = {
     { "cluster_version", offsetof(struct peer_hello, cluster_version), sizeof(uint16_t) },
     { "version_min", offsetof(struct peer_hello, version_min), sizeof(uint16_t) },
     { "version_max", offsetof(struct peer_hello, version_max), sizeof(uint16_t) },
+    { "machine_full", offsetof(struct peer_hello, is_machine_full), sizeof(uint16_t) },
 };
 
 enum {

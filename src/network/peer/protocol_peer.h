@@ -85,6 +85,9 @@ struct peer_hello {
     uint16_t election_timeout_ms;      /* likewise */
     uint16_t cluster_version;          /* base/features.h; 0: it belongs to no cluster yet */
     uint16_t version_min, version_max; /* the cluster versions that its program can run at */
+    /* 1 if it would refuse writes at the next cluster version, because its machine is full.  The
+     * flags of each ping and of each answer to one keep this up to date. */
+    uint16_t is_machine_full;
     char version[32];                  /* of the program: for people */
     char zone[64];                     /* "": none */
     char nonce[PEER_NONCE_TEXT_BYTES]; /* of this one link; "": without cluster-secret */

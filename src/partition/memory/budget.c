@@ -12,9 +12,17 @@
 
 enum {
     QUOTA_BYTES = 8,
+    REFUSING_QUOTA_BYTES = 9,
     UNMOVABLE_QUOTA_BYTES = 24,
     /* How long a member's memory quota stays valid: three samples at the lowest `hz`. */
     QUOTA_MS = 3000,
+    /* The quotas of the machine's limit are sent only this often, until the limit is near. */
+    MACHINE_QUOTAS_MS = 1000,
+    /* The machine's limit is near once less than 1/NEAR_SHARE of it is free.  Far less is allocated
+     * between two samples. */
+    NEAR_SHARE = 16,
+    /* Indexes may exceed the machine's limit by 1/MACHINE_OVERDRAFT_SHARE. */
+    MACHINE_OVERDRAFT_SHARE = 32,
     /* If a member only reports that it is full, each sample evicts 1/GUESSED_PART of the data that
      * it shares with this node. */
     GUESSED_PART = 32,
@@ -94,6 +102,19 @@ uint64_t budget_used(const struct budget *budget)
 {
     return UNLIKELY(budget->is_tiered) ? tiered_used(budget)
                                        : budget->overhead + budget->held.data_bytes;
+}
+
+void budget_set_machine_limit(struct budget *budget, uint64_t bytes, uint64_t ceiling_bytes)
+{
+    bool is_near = bytes != 0 && budget_used(budget) > bytes - bytes / NEAR_SHARE;
+    budget->machine = (struct machine_limit){ bytes, bytes != 0 ? ceiling_bytes : 0, is_near };
+}
+
+bool budget_is_within_overdraft(const struct budget *budget, uint32_t share)
+{
+    uint64_t limit = budget_any_limit(budget);
+    return budget_used(budget) <
+           limit + limit / (budget->limit != 0 ? share : MACHINE_OVERDRAFT_SHARE);
 }
 
 /* The excess is reduced by the search indexes' share, because evicting a key also frees its part of
@@ -250,15 +271,16 @@ static bool holds_any_group(const struct consensus *consensus)
  * none evicts too early.  An excess is spread over all partitions in proportion. */
 static uint64_t quota_for(const struct budget *budget, uint64_t node, uint64_t excess)
 {
+    uint64_t limit = budget_any_limit(budget);
     /* A node without groups sets no quota.  Groups may still list it for the disk that it replaces,
      * and must not evict data for its sake. */
-    if (budget->limit == 0 || !holds_any_group(budget->shard->consensus)) {
+    if (limit == 0 || !holds_any_group(budget->shard->consensus)) {
         return NO_QUOTA;
     }
     uint64_t bytes = shared_with(budget, node, QUOTA_GIVER).quota_bytes;
     uint64_t data_bytes = budget->held.data_bytes;
     if (excess == 0) {
-        return bytes + (budget->limit - budget_used(budget));
+        return bytes + (limit - budget_used(budget));
     }
     return excess < data_bytes ? scale(bytes, data_bytes - excess, data_bytes) : 0;
 }
@@ -271,6 +293,13 @@ static void quotas_give(const struct budget *budget)
             ? budget_surplus(budget)
             : (struct surplus){ .bytes = budget_excess(budget) };
     size_t size = surplus.only_unmovable ? UNMOVABLE_QUOTA_BYTES : QUOTA_BYTES;
+    if (budget->limit == 0 && budget->machine.bytes != 0) {
+        if (!feature_is_on(budget->shard->keyspace.cluster_version, FEATURE_MACHINE_LIMIT)) {
+            return; /* The node was standalone at the last sample. */
+        }
+        size = REFUSING_QUOTA_BYTES;
+        surplus.bytes = budget_used(budget) - min_u64(budget_used(budget), budget->machine.bytes);
+    }
     for (uint32_t i = 0; i < consensus->members->count; i++) {
         uint64_t node = consensus->members->items[i].number;
         uint64_t link =
@@ -279,7 +308,9 @@ static void quotas_give(const struct budget *budget)
             link != 0 ? peers_frame_begin(consensus->peers, link, PEER_FRAME_QUOTA, size) : NULL;
         if (to != NULL) {
             store_u64(to, quota_for(budget, node, surplus.bytes));
-            if (surplus.only_unmovable) {
+            if (size == REFUSING_QUOTA_BYTES) {
+                to[QUOTA_BYTES] = 1;
+            } else if (size == UNMOVABLE_QUOTA_BYTES) {
                 store_u64(to + 8, surplus.bytes);
                 store_u64(to + 16, index_sum(budget, node, /* only_applied= */ true));
             }
@@ -299,7 +330,11 @@ void budget_sample(struct budget *budget, uint64_t allocated, uint64_t request_b
     uint64_t growth = overhead > budget->overhead ? overhead - budget->overhead : 0;
     budget->overhead = overhead - (growth < request_bytes ? growth : request_bytes);
     budget->has_given = budget->has_given || budget->limit != 0;
-    if (budget->has_given && feature_is_on(shard->keyspace.cluster_version, FEATURE_QUOTA_FRAME)) {
+    bool is_due =
+        budget->has_given || budget->machine.is_near ||
+        (budget->machine.bytes != 0 && shard->consensus->now_ms >= budget->machine_quotas_ms);
+    if (is_due && feature_is_on(shard->keyspace.cluster_version, FEATURE_QUOTA_FRAME)) {
+        budget->machine_quotas_ms = shard->consensus->now_ms + MACHINE_QUOTAS_MS;
         quotas_give(budget);
     }
 }
@@ -312,7 +347,7 @@ static bool is_in_force(const struct budget *budget, const struct quota *quota)
 /* Stores a member's memory quota for `lasts_ms`, and returns it.  Returns NULL if the table of
  * quotas is full. */
 static struct quota *quota_take(struct budget *budget, uint64_t node, uint64_t bytes,
-                                uint32_t lasts_ms)
+                                uint32_t lasts_ms, bool only_refuses)
 {
     struct quota *place = NULL;
     for (uint32_t i = 0; i < budget->quotas_count; i++) {
@@ -325,9 +360,10 @@ static struct quota *quota_take(struct budget *budget, uint64_t node, uint64_t b
         place = &budget->quotas[budget->quotas_count++];
     }
     if (place != NULL) {
-        budget->has_taken = true;
+        budget->has_taken |= !only_refuses;
         *place =
             (struct quota){ node, bytes, .until_ms = budget->shard->consensus->now_ms + lasts_ms,
+                            .only_refuses = only_refuses,
                             .relief =
                                 place->node == node ? place->relief : (struct quota_relief){ 0 } };
     }
@@ -340,11 +376,13 @@ bool budget_on_frame(struct budget *budget, const struct peer_event *event)
         return false;
     }
     struct slice body = event->body;
-    if (body.size != QUOTA_BYTES && body.size != UNMOVABLE_QUOTA_BYTES) {
+    bool only_refuses = body.size == REFUSING_QUOTA_BYTES && body.data[QUOTA_BYTES] == 1;
+    if (body.size != QUOTA_BYTES && body.size != UNMOVABLE_QUOTA_BYTES && !only_refuses) {
         peers_close(budget->shard->consensus->peers, event->link);
         return true;
     }
-    struct quota *quota = quota_take(budget, event->number, load_u64(body.data), QUOTA_MS);
+    struct quota *quota =
+        quota_take(budget, event->number, load_u64(body.data), QUOTA_MS, only_refuses);
     if (quota != NULL && body.size == UNMOVABLE_QUOTA_BYTES) {
         quota->only_unmovable = true;
         quota->surplus_bytes = load_u64(body.data + 8);
@@ -377,12 +415,14 @@ void budget_note_relief(struct budget *budget, uint32_t partition, uint64_t byte
 void budget_guess_quota(struct budget *budget, uint64_t node)
 {
     uint64_t bytes = shared_with(budget, node, QUOTA_TAKER).quota_bytes;
-    (void)quota_take(budget, node, bytes - bytes / GUESSED_PART, GUESSED_QUOTA_MS);
+    (void)quota_take(budget, node, bytes - bytes / GUESSED_PART, GUESSED_QUOTA_MS,
+                     /* only_refuses= */ false);
 }
 
 uint64_t budget_excess_of(const struct budget *budget, const struct quota *quota)
 {
-    if (!is_in_force(budget, quota) || quota_bytes_of(&budget->held) <= quota->bytes) {
+    if (quota->only_refuses || !is_in_force(budget, quota) ||
+        quota_bytes_of(&budget->held) <= quota->bytes) {
         return 0;
     }
     struct shared shared = shared_with(budget, quota->node, QUOTA_TAKER);
@@ -418,6 +458,8 @@ uint64_t budget_room(const struct budget *budget, uint32_t partition, bool may_e
     if (budget->limit != 0) {
         room = lower_room(room, budget->limit,
                           may_evict ? budget_overhead(budget) : budget_used(budget));
+    } else if (budget->machine.bytes != 0) {
+        room = lower_room(room, budget->machine.bytes, budget_used(budget));
     }
     if (budget->is_tiered && budget->staying_max != 0) {
         room = lower_room(room, budget->staying_max,
@@ -426,9 +468,10 @@ uint64_t budget_room(const struct budget *budget, uint32_t partition, bool may_e
     for (uint32_t i = 0; i < budget->quotas_count; i++) {
         const struct quota *quota = &budget->quotas[i];
         if (is_in_force(budget, quota) && budget_is_shared(budget, partition, quota->node)) {
+            bool gives_way = may_evict && !quota->only_refuses;
             room = lower_room(
                 room, quota->bytes,
-                may_evict ? 0 : shared_with(budget, quota->node, QUOTA_TAKER).quota_bytes);
+                gives_way ? 0 : shared_with(budget, quota->node, QUOTA_TAKER).quota_bytes);
         }
     }
     return room;

@@ -23,6 +23,9 @@
  * cause more unmovable values to be evicted.  So it also reports its surplus, and no more than that
  * is evicted until it has seen the deletions.
  *
+ * A node without any such limit has the *machine's limit* (node/container_limits.h).  That only
+ * refuses writes, and so do the quotas that follow from it: nothing is evicted to meet them.
+ *
  * Read next: evict.h.
  */
 #pragma once
@@ -36,7 +39,8 @@ struct shard;
 /* The frame in which a member sends its memory quota, on the RAFT channel.  The body is the u64
  * quota.  From version 0.7 on, if only values that cannot move to disk are to be evicted, two more
  * u64 follow: the bytes by which the member exceeds its limit, and the sum of the applied indexes
- * of the groups that both nodes hold. */
+ * of the groups that both nodes hold.  From version 0.9 on, the byte 1 follows instead if the quota
+ * only refuses writes. */
 enum { PEER_FRAME_QUOTA = 50 };
 
 /* The amount of data that has to be evicted, and whether only values that cannot move to disk
@@ -54,6 +58,8 @@ struct quota {
     /* The time (on Raft's clock) at which the quota expires, so that an unreachable member does not
      * restrict writes. */
     uint64_t until_ms;
+    /* True if the quota follows from the machine's limit, so that nothing is evicted for it. */
+    bool only_refuses;
     bool only_unmovable;
     /* The number of bytes by which the member exceeded its memory limit.  It is set only if
      * eviction is restricted to values that cannot move to disk (only_unmovable). */
@@ -66,11 +72,25 @@ struct quota {
     } relief;
 };
 
+/* The limit that a node gives itself on a bare machine.  All is 0 while another limit is set. */
+struct machine_limit {
+    uint64_t bytes;
+    /* The limit if no memory were in use that the budget leaves out.  Unlike `bytes`, it does not
+     * change with each sample. */
+    uint64_t ceiling_bytes;
+    /* True if the limit may be reached before the next sample.  Only then are writes checked
+     * against it, which spares all other nodes the cost of counting their data in each turn. */
+    bool is_near;
+};
+
 struct budget {
     struct shard *shard;
     /* The limit in bytes: `max-data` if that is set, and otherwise `maxmemory`.  0 means no
      * limit. */
     uint64_t limit;
+    struct machine_limit machine;
+    /* The time (on Raft's clock) at which the quotas of the machine's limit are due again. */
+    uint64_t machine_quotas_ms;
     /* True if `limit` is `max-data`, so that values may be on disk only. */
     bool is_tiered;
     /* With `max-data`, the bytes of data that cannot be moved from memory to disk. */
@@ -101,7 +121,7 @@ struct budget {
     /* True once this node has sent memory quotas.  It then keeps sending them, so that the other
      * members also learn when its limit is removed. */
     bool has_given;
-    /* True once this node has received a memory quota from some member. */
+    /* True once this node has received a memory quota for which it may have to evict keys. */
     bool has_taken;
     uint32_t quotas_count;
     struct quota quotas[MEMBERS_MAX];
@@ -133,7 +153,17 @@ static inline uint64_t budget_overhead(const struct budget *budget)
 {
     return budget->is_tiered ? 0 : budget->overhead;
 }
-/* Returns by how many bytes of data this node exceeds its limit. */
+/* Returns the limit at which writes are refused, which may be the machine's, or 0 for none. */
+static inline uint64_t budget_any_limit(const struct budget *budget)
+{
+    return budget->limit != 0 ? budget->limit : budget->machine.bytes;
+}
+/* Sets the machine's limit after a sample, or removes it if `bytes` is 0. */
+void budget_set_machine_limit(struct budget *budget, uint64_t bytes, uint64_t ceiling_bytes);
+/* Returns true if the node exceeds its limit by less than 1/`share` of it.  Above the machine's
+ * limit there is less to spare, whatever `share` says. */
+bool budget_is_within_overdraft(const struct budget *budget, uint32_t share);
+/* Returns by how many bytes of data this node exceeds budget->limit. */
 uint64_t budget_excess(const struct budget *budget);
 /* Returns how much data has to be evicted.  It may be less than budget_excess, which assumes
  * average keys, if only values that cannot move to disk are evicted. */

@@ -475,10 +475,13 @@ static uint64_t allowance_of(const struct budget *budget)
 bool evict_is_full(struct evict *evict)
 {
     struct budget *budget = &evict->budget;
-    if (LIKELY(budget->limit == 0)) {
+    if (LIKELY(budget->limit == 0 && !budget->machine.is_near)) {
         return false;
     }
     budget_update(budget);
+    if (budget->limit == 0) {
+        return budget_used(budget) > budget->machine.bytes;
+    }
     uint64_t excess = budget_excess(budget);
     evict->inherited_bytes = excess < evict->inherited_bytes ? excess : evict->inherited_bytes;
     if (excess == 0 || !evict->is_on) {
@@ -492,7 +495,7 @@ uint64_t evict_room(struct evict *evict, uint32_t partition)
 {
     struct budget *budget = &evict->budget;
     if (partition == ROOM_NO_PARTITION) {
-        return budget->limit != 0 ? budget->limit : ROOM_UNLIMITED;
+        return budget_any_limit(budget) != 0 ? budget_any_limit(budget) : ROOM_UNLIMITED;
     }
     budget_update(budget);
     bool may_evict = evict->is_on && (!evict->how.only_volatile || budget->held.volatile_keys > 0);

@@ -91,7 +91,8 @@ void evict_step(struct evict *evict, uint64_t now_ns, bool is_paused);
  * it has none. */
 uint64_t evict_deadline_ns(const struct evict *evict);
 /* Returns true if writes that need memory must be refused right now.  With an eviction policy that
- * happens only when no key is left to evict, or eviction is too slow. */
+ * happens only when no key is left to evict, when eviction is too slow, or at the machine's
+ * limit. */
 bool evict_is_full(struct evict *evict);
 /* Returns by how many bytes one request may let a partition grow: the room that this node and the
  * other replicas have left, plus any data that may be evicted.  For ROOM_NO_PARTITION it returns

@@ -21,6 +21,8 @@ const char error_client_gone[] = "ERR the client disconnected; the write was not
 const char error_out_of_memory[] = "OOM command not allowed when used memory > 'maxmemory'.";
 static const char error_at_max_data[] =
     "OOM command not allowed when used memory > 'maxmemory'. The data has reached 'max-data'";
+static const char error_machine_full[] =
+    "OOM command not allowed when used memory > 'maxmemory'. The data has filled the machine";
 static const char error_memory_stays[] =
     "OOM command not allowed when used memory > 'maxmemory'. "
     "Keys, indexes and values that cannot leave memory fill it";
@@ -59,12 +61,12 @@ bool request_needs_memory(const struct request *request)
     return (request_effect(request) & COMMAND_DENYOOM) != 0;
 }
 
-/* Returns the OOM error.  It begins with Redis's text, which clients look for, and with max-data it
- * also says which of the two limits to raise. */
+/* Returns the OOM error.  It begins with Redis's text, which clients look for, and also says which
+ * limit was reached unless that is maxmemory. */
 static const char *error_of_full(const struct budget *budget)
 {
     if (!budget->is_tiered) {
-        return error_out_of_memory;
+        return budget->limit != 0 ? error_out_of_memory : error_machine_full;
     }
     return budget_used(budget) > budget->held.data_bytes ? error_memory_stays : error_at_max_data;
 }

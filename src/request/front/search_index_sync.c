@@ -155,15 +155,14 @@ static void fetch_if_due(struct index_sync *sync)
 static bool has_room(const struct index_sync *sync)
 {
     struct evict *evict = sync->dispatch->evict;
-    const struct budget *budget = &evict->budget;
-    return !evict_is_full(evict) || (!sync->is_stopped && budget_used(budget) - budget->limit <
-                                                              budget->limit / OVERDRAFT_SHARE);
+    return !evict_is_full(evict) ||
+           (!sync->is_stopped && budget_is_within_overdraft(&evict->budget, OVERDRAFT_SHARE));
 }
 
 static bool is_nearly_full(struct budget *budget)
 {
     if (LIKELY(budget->limit == 0)) {
-        return false;
+        return budget->machine.is_near;
     }
     budget_update(budget);
     return budget_used(budget) > budget->limit - budget->limit / RESERVE_SHARE;

@@ -124,8 +124,11 @@ struct host_facts {
     /* The memory in buffers of clients, the log and links, which does not count against the
      * limit. */
     uint64_t memory_in_transit;
-    /* The memory limit in force: maxmemory, or less in a container.  0 means no limit. */
+    /* The memory limit in force: maxmemory, less in a container, or the machine's.  0 means no
+     * limit. */
     uint64_t memory_limit_effective;
+    /* The machine's limit (node/container_limits.h), or 0 if the node has another. */
+    uint64_t memory_limit_machine;
     /* The container's CPU quota in thousandths of a core, or 0 if the node may use all
      * processors. */
     uint64_t millicores;

@@ -86,7 +86,9 @@ void memory_doctor_command(struct command_ctx *ctx)
         if (limit > 0 && (has_tier ? facts.tier.used : used) > limit / 10 * 9) {
             buffer_printf(&text,
                           "Nearly full: more than 90 %% of %s is in use; writes will be refused.\n",
-                          has_tier ? "max-data" : "maxmemory");
+                          has_tier                          ? "max-data"
+                          : facts.memory_limit_machine != 0 ? "the machine's limit"
+                                                            : "maxmemory");
         }
         if (text.size == 0) {
             buffer_append_text(&text, "No memory problem found.\n");

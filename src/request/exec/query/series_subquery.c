@@ -57,9 +57,7 @@ static void await_value(struct series_job *job, struct cold_page *page, struct s
 static bool has_room(const struct series_job *job)
 {
     struct evict *evict = job->part->queries->dispatch->evict;
-    const struct budget *budget = &evict->budget;
-    return !evict_is_full(evict) ||
-           budget_used(budget) < budget->limit + budget->limit / OVERDRAFT_SHARE;
+    return !evict_is_full(evict) || budget_is_within_overdraft(&evict->budget, OVERDRAFT_SHARE);
 }
 
 /* Unless the job has ended, the partition's index is complete on return, without a pause since. */
