@@ -30,8 +30,9 @@ say() {
 }
 
 ask() {
-    timeout "${ask_s:-10}" minidb-cli -h "$host" -p "${MINIDB_PORT:-7001}" "${cli_options[@]}" \
-        --resp2 --raw "$@" 2>&1
+    # As a variable, the port gives way to one among the options.
+    MINIDBCLI_PORT=${MINIDB_PORT:-7001} timeout "${ask_s:-10}" minidb-cli -h "$host" \
+        "${cli_options[@]}" --resp2 --raw "$@" 2>&1
 }
 
 # Succeeds only if the API server says so.  The image has no HTTP client.

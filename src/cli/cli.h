@@ -1,15 +1,20 @@
 /*
  * cli.h — what the parts of minidb-cli share.
  *
- * Read next: cli.c (options, one command), cli_shell.c (interactive), cli_pipe.c (commands from a
- * pipe), cli_watch.c (--latency, --stat, progress), cli_keys_scan.c (--scan, --bigkeys ...).
+ * Read next: options/options.h (the command line), cli.c (one command), cli_shell.c (interactive),
+ * cli_pipe.c (commands from a pipe), cli_watch.c (--latency, --stat, progress), cli_keys_scan.c
+ * (--scan, --bigkeys ...).
  */
 #pragma once
 
 #include "cli/cli_conn.h"
+#include "cli/cli_word_list.h"
 #include "cli/shell/cli_help.h"
 #include "cli/shell/cli_line.h"
 #include "cli/shell/cli_print.h"
+
+/* The exit status for a wrong command line. */
+enum { EXIT_USAGE = 2 };
 
 struct cli {
     struct cli_conn conn;

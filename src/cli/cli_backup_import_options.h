@@ -61,12 +61,12 @@ struct cli_move_options {
     /* --match: a glob pattern that selects keys, or NULL for all keys. */
     const char *match;
 
-    /* The flags --list, --with-users, --with-settings and --allow-eviction.  cli/archive/options.h
-     * parses these and the following options; 0 selects the default. */
+    /* The flags --list, --with-users, --with-settings and --allow-eviction. */
     bool lists, with_users, with_settings, allows_eviction;
     /* --state-dir: where a standby's applier that runs as a service keeps its state across restarts
      * (cli/standby/cli_restart_state_files.h). */
     const char *state_dir;
+    /* --metrics, --retain and --memory.  0 selects the default. */
     uint16_t metrics_port;
     struct slice metrics_host;
     uint64_t retain_ms, memory_bytes;
@@ -103,11 +103,6 @@ bool cli_fail(struct buffer *error, const char *format, ...) __attribute__((form
 /* Stores `text`, such as a server's possibly long error reply, in `error` unless it already holds
  * an earlier message.  Always returns false. */
 bool cli_fail_text(struct buffer *error, struct slice text);
-
-/* Prints the --help of backup, restore or import.  Returns false if `command` is none of these. */
-bool cli_move_help(const char *command);
-/* Prints the section on backup, restore and import of the program's general --help. */
-void cli_move_help_all(void);
 
 /* Runs `minidb-cli backup DIR` and returns the exit status.  cli->conn is the connection to the
  * cluster, and is already open unless options->state_dir is set. */

@@ -25,9 +25,6 @@
 #include <unistd.h>
 
 enum {
-    EXIT_USAGE = 2,
-    DAYS_DEFAULT = 730,
-    DAYS_MAX = 36500,
     AUTHORITY_DAYS = 3650,
     /* Certificates are backdated by this many seconds, because the clocks of machines differ. */
     EARLIER_S = 3600,
@@ -35,16 +32,6 @@ enum {
     NAME_BYTES_MAX = 64,
     SERIAL_BITS = 127,
 };
-
-static const char usage[] =
-    "usage: minidb-cli certificates DIR [HOST[,HOST...] ...] [--client NAME ...] [options]\n\n"
-    "Makes an authority in DIR (ca.crt, ca.key) unless there is one, and signs with it:\n\n"
-    "  HOST[,HOST...]   HOST.crt and HOST.key for a node that is reached by these names or\n"
-    "                   addresses; it is good for localhost, too\n"
-    "  --client NAME    NAME.crt and NAME.key for a client [client, with a new authority]\n"
-    "  --days number    how long they are valid [730]\n"
-    "  --renew          replace certificates that exist\n\n"
-    "Only this command needs ca.key: keep it away from the nodes.\n";
 
 enum kind { KIND_AUTHORITY, KIND_NODE, KIND_CLIENT };
 
@@ -152,31 +139,17 @@ static bool want(struct job *job, enum kind kind, const char *text)
            fail(text, "that is the name of the authority's files; choose another");
 }
 
-static bool arguments_parse(struct job *job, int argc, char **argv)
+static bool wants_list(struct job *job, const struct cli_word_list *words,
+                       const struct cli_word_list *clients)
 {
-    bool is_good = true;
-    for (int at = 1; at < argc && is_good; at++) {
-        const char *word = argv[at];
-        if (strcmp(word, "--renew") == 0) {
-            job->renews = true;
-        } else if (strcmp(word, "--client") == 0 && at + 1 < argc) {
-            is_good = want(job, KIND_CLIENT, argv[++at]);
-        } else if (strcmp(word, "--days") == 0 && at + 1 < argc) {
-            is_good = (text_to_u64(slice_from(argv[++at]), &job->days) && job->days > 0 &&
-                       job->days <= DAYS_MAX) ||
-                      fail(word, "must be from 1 to 36500");
-        } else if (word[0] == '-') {
-            is_good =
-                fail(word, "unknown option, or its value is missing; see certificates --help");
-        } else if (job->dir == NULL) {
-            job->dir = word;
-            is_good = strlen(word) < PATH_MAX / 2 || fail("the directory", strerror(ENAMETOOLONG));
-        } else {
-            is_good = want(job, KIND_NODE, word);
-        }
+    bool is_good = strlen(job->dir) < PATH_MAX / 2 || fail("the directory", strerror(ENAMETOOLONG));
+    for (uint32_t i = 1; i < words->count && is_good; i++) {
+        is_good = want(job, KIND_NODE, words->items[i]);
     }
-    return is_good && ((job->dir != NULL && job->count > 0) ||
-                       fail("certificates", "needs a directory, and a host or a --client"));
+    for (uint32_t i = 0; i < clients->count && is_good; i++) {
+        is_good = want(job, KIND_CLIENT, clients->items[i]);
+    }
+    return is_good && (job->count > 0 || fail("certificates", "needs a host or a --client"));
 }
 
 /* ── making ──────────────────────────────────────────────────────────────────────────────────── */
@@ -378,19 +351,18 @@ static bool job_run(struct job *job)
     return is_good;
 }
 
-int cli_certificates_run(int argc, char **argv)
+int cli_certificates_run(const struct cli_certificates_options *options,
+                         const struct cli_word_list *words)
 {
-    for (int at = 1; at < argc; at++) {
-        if (strcmp(argv[at], "--help") == 0) {
-            (void)fputs(usage, stdout);
-            return EXIT_SUCCESS;
-        }
-    }
-    struct job job = { .days = DAYS_DEFAULT,
-                       .wanted = mem_alloc(((size_t)argc + 1) * sizeof(struct wanted)) };
-    int status = !arguments_parse(&job, argc, argv) ? EXIT_USAGE
-                 : job_run(&job)                    ? EXIT_SUCCESS
-                                                    : EXIT_FAILURE;
+    /* The directory's place is left for the client that a new authority gets. */
+    size_t most = (size_t)words->count + options->clients.count;
+    struct job job = { .dir = words->items[0],
+                       .days = options->days,
+                       .renews = options->renews,
+                       .wanted = mem_alloc(most * sizeof(struct wanted)) };
+    int status = !wants_list(&job, words, &options->clients) ? EXIT_USAGE
+                 : job_run(&job)                             ? EXIT_SUCCESS
+                                                             : EXIT_FAILURE;
     pair_free(&job.authority);
     mem_free(job.wanted);
     return status;

@@ -4,5 +4,17 @@
  */
 #pragma once
 
-/* Runs the command and returns the program's exit status.  argv[0] is "certificates". */
-int cli_certificates_run(int argc, char **argv);
+#include "cli/cli.h"
+
+enum { CLI_CERTIFICATE_DAYS_DEFAULT = 730, CLI_CERTIFICATE_DAYS_MAX = 36500 };
+
+struct cli_certificates_options {
+    struct cli_word_list clients;
+    uint64_t days;
+    bool renews;
+};
+
+/* Runs the command and returns the program's exit status.  `words` has the directory, and then the
+ * hosts of each node. */
+int cli_certificates_run(const struct cli_certificates_options *options,
+                         const struct cli_word_list *words);

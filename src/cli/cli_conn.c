@@ -389,6 +389,14 @@ int cli_conn_answer(struct cli_conn *conn)
 
 /* ── redirects ───────────────────────────────────────────────────────────────────────────────── */
 
+bool cli_port_parse(const char *text, uint16_t *out)
+{
+    uint64_t port = 0;
+    bool is_good = text_to_u64(slice_from(text), &port) && port > 0 && port <= UINT16_MAX;
+    *out = is_good ? (uint16_t)port : *out;
+    return is_good;
+}
+
 bool cli_address_split(struct slice text, struct slice *out_host, uint16_t *out_port)
 {
     size_t colon = text.size;

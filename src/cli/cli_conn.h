@@ -71,6 +71,8 @@ int64_t cli_conn_flush(struct cli_conn *conn);
  * and redirects if asked to.  A transaction is never redirected: the other node would run its
  * commands one by one. */
 [[nodiscard]] int cli_conn_send(struct cli_conn *conn, const struct slice *args, uint32_t count);
+/* Reads a port from 1 to 65535.  If the text is none, *out stays as it is. */
+[[nodiscard]] bool cli_port_parse(const char *text, uint16_t *out);
 /* Splits "host", "host:port" or "[::1]:port".  The host may be empty; without a port, *out_port
  * stays as it is. */
 [[nodiscard]] bool cli_address_split(struct slice text, struct slice *out_host, uint16_t *out_port);

@@ -3,7 +3,7 @@
  */
 #include "cli/cli_environment.h"
 
-#include "base/text.h"
+#include "cli/cli_conn.h"
 #include "client/client.h"
 
 #include <stdio.h>
@@ -20,7 +20,7 @@ static const char help[] = "Variables.  An option wins over its variable.  They 
                            "  MINIDBCLI_CACERTDIR   as --cacertdir\n"
                            "  MINIDBCLI_CERT        as --cert\n"
                            "  MINIDBCLI_KEY         as --key\n"
-                           "  MINIDBCLI_SNI         as --sni\n\n";
+                           "  MINIDBCLI_SNI         as --sni\n";
 
 enum { TLS_VARIABLES = 5 };
 
@@ -75,14 +75,8 @@ bool cli_environment_address(struct slice *host, uint16_t *port, struct client_n
         *host = client_host_bare(slice_from(text));
     }
     text = variable("MINIDBCLI_PORT");
-    if (*port == 0 && text != NULL) {
-        uint64_t number = 0;
-        if (!text_to_u64(slice_from(text), &number) || number == 0 || number > UINT16_MAX) {
-            return refuse("MINIDBCLI_PORT", "a number from 1 to 65535");
-        }
-        *port = (uint16_t)number;
-    }
-    return true;
+    return *port != 0 || text == NULL || cli_port_parse(text, port) ||
+           refuse("MINIDBCLI_PORT", "a number from 1 to 65535");
 }
 
 char *cli_environment_user(void)

@@ -69,10 +69,12 @@ const char *cli_url_parse(const char *text, struct cli_url *out)
     rest = at != NULL ? at + 1 : rest;
     struct slice address = slice_make(rest, strcspn(rest, "/"));
     struct slice host = { NULL, 0 };
-    out->port = URL_PORT_DEFAULT;
     if (!cli_address_split(address, &host, &out->port)) {
         return "the host or the port is not valid";
     }
+    out->has_host = host.size > 0;
+    out->has_port = out->port != 0;
+    out->port = out->has_port ? out->port : URL_PORT_DEFAULT;
     out->host =
         host.size > 0 ? decoded(host.data, host.data + host.size) : client_text_copy("127.0.0.1");
     const char *path = rest + address.size;

@@ -16,7 +16,9 @@ struct cli_url {
     char *user, *password;
     uint16_t port;
     uint32_t database;
-    bool has_database, is_tls;
+    /* Which parts the URL names.  The others have their defaults. */
+    bool has_host, has_port, has_database;
+    bool is_tls;
 };
 
 /* Parses a URL.  Returns NULL on success, or an error message that never quotes the URL, which may

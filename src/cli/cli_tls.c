@@ -3,7 +3,6 @@
  */
 #include "cli/cli_tls.h"
 
-#include "base/compiler.h"
 #include "base/mem.h"
 #include "cli/cli_error_throttle.h"
 #include "cli/cli_secret.h"
@@ -26,41 +25,6 @@ struct renewed_tls {
     uint64_t read_ms;
     struct cli_error_throttle throttle;
 };
-
-bool cli_tls_flag(struct cli_tls_options *options, const char *name)
-{
-    bool is_insecure = strcmp(name, "insecure") == 0;
-    bool is_known = is_insecure || strcmp(name, "tls") == 0;
-    options->is_insecure |= is_insecure;
-    options->is_on |= is_known;
-    return is_known;
-}
-
-bool cli_tls_value(struct cli_tls_options *options, const char *name, const char *value)
-{
-    const struct {
-        const char *name;
-        const char **field;
-    } rows[] = {
-        { "cacert", &options->settings.ca_file },
-        { "cacertdir", &options->settings.ca_dir },
-        { "cert", &options->settings.cert_file },
-        { "key", &options->settings.key_file },
-        { "tls-ciphers", &options->settings.ciphers },
-        { "tls-ciphersuites", &options->settings.ciphersuites },
-        { "sni", &options->server_name },
-    };
-    for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
-        if (strcmp(name, rows[i].name) == 0) {
-            *rows[i].field = value;
-            options->is_on = true;
-            return true;
-        }
-    }
-    return false;
-}
-
-/* ── the files ───────────────────────────────────────────────────────────────────────────────── */
 
 static enum client_link_state renewed_connected(struct client_link *link);
 

@@ -22,9 +22,6 @@ struct cli_tls_options {
     struct tls_settings settings;
 };
 
-/* Applies the flag `name`, given without its dashes.  Returns false if it is not a TLS flag. */
-bool cli_tls_flag(struct cli_tls_options *options, const char *name);
-bool cli_tls_value(struct cli_tls_options *options, const char *name, const char *value);
 /* Loads the certificates into a new *out_tls, which the caller frees and which is NULL if TLS is
  * off.  On an error it prints a message and returns false. */
 [[nodiscard]] bool cli_tls_open(const struct cli_tls_options *options, struct client_tls **out_tls);

@@ -15,6 +15,14 @@
 
 #include "cli/cli.h"
 
-/* Runs `minidb-cli doctor` and returns the exit status.  argv[0] is "doctor".  It opens cli->conn
- * itself. */
-int doctor_run(struct cli *cli, int argc, char **argv);
+struct doctor_options {
+    /* The names of the checks to leave out. */
+    struct cli_word_list skipped;
+    /* The file for the support report, or NULL. */
+    const char *report;
+};
+
+/* Runs `minidb-cli doctor` and returns the exit status.  It opens cli->conn itself. */
+int doctor_run(struct cli *cli, const struct doctor_options *options);
+/* Prints the name of each check and its page of the manual, for --help. */
+void doctor_checks_print(void);

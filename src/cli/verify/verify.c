@@ -3,7 +3,6 @@
  */
 #include "cli/verify/verify.h"
 
-#include "base/duration.h"
 #include "base/mem.h"
 #include "base/text.h"
 #include "base/trim_bom_and_newlines.h"
@@ -17,43 +16,34 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { EXIT_USAGE = 2, TIMEOUT_MS = 10000, NODES_BYTES = 4096, SHOW_US = 250000 };
+enum { TIMEOUT_MS = 10000, NODES_BYTES = 4096, SHOW_US = 250000 };
 enum {
     DBS_MAX = 1 + VERIFY_CLIENTS_MAX + VERIFY_QUEUE_CLIENTS + VERIFY_TRANSACTION_CLIENTS +
               VERIFY_MEMBERS_MAX
 };
 
-static const char usage[] =
-    "usage: minidb-cli [-h host] [-p port] [-a password] verify [options]\n\n"
-    "Lets clients write and read while things go wrong, and judges what they saw: were\n"
-    "acknowledged writes lost, was one carried out twice, is every read explained,\n"
-    "are transactions whole and in one order, did a queue hand out each job once?\n"
-    "It works in keys of its own, which it deletes.  Exit status: 0 when all promises were "
-    "kept.\n\n"
-    "  --duration time       seconds, or with a unit: 90s, 5m [30]\n"
-    "  --clients number      [12]\n"
-    "  --keys number         in use at a time [12]\n"
-    "  --rate number         operations a second, of all clients together [1000]\n"
-    "  --levels list         of reads: any,quorum,strong; all, which fails while a node is down\n"
-    "                        [any,quorum,strong]\n"
-    "  --faults list         partition,deaf,mute,delay,drop,disk,clock (nodes with --chaos yes),\n"
-    "                        failover; none; auto: what the nodes allow but for failover [auto]\n"
-    "  --seed number         repeats a schedule [drawn]\n"
-    "  --nodes list          more nodes, host:port; of a cluster one is enough\n"
-    "  --svg file            a picture of the timeline\n"
-    "  --help                this text\n";
-
 /* ── options ─────────────────────────────────────────────────────────────────────────────────── */
 
-static bool number_read(const char *text, uint64_t least, uint64_t most, uint64_t *out)
+struct verify_options verify_options_default(void)
 {
-    return text_to_u64(slice_from(text), out) && *out >= least && *out <= most;
+    uint64_t random = 0;
+    (void)!getrandom(&random, sizeof(random), GRND_NONBLOCK);
+    return (struct verify_options){
+        .seconds = 30,
+        .clients = 12,
+        .keys = 12,
+        .rate = 1000,
+        .seed = random % 1000000,
+        .levels = { [MINIDB_ANY] = true, [MINIDB_QUORUM] = true, [MINIDB_STRONG] = true },
+        .faults = "auto",
+    };
 }
 
-static bool levels_read(const char *text, bool *levels)
+bool verify_levels_parse(struct verify_options *options, const char *text)
 {
+    bool *levels = options->levels;
     memset(levels, 0, VERIFY_LEVELS);
-    while (*text != '\0') {
+    do {
         size_t size = strcspn(text, ",");
         bool is_known = false;
         for (uint32_t level = MINIDB_ANY; level < VERIFY_LEVELS; level++) {
@@ -65,68 +55,21 @@ static bool levels_read(const char *text, bool *levels)
             return false;
         }
         text += size + (text[size] == ',');
-    }
+    } while (*text != '\0');
     return true;
 }
 
-static bool option_read(struct verify_options *options, const char *name, const char *value)
+/* Lists the named node and those of --nodes in options.nodes. */
+static void nodes_join(struct verify *verify)
 {
-    if (strcmp(name, "--duration") == 0) {
-        return duration_parse(slice_from(value), DURATION_S, DURATION_S, &options->seconds) &&
-               options->seconds >= 1 && options->seconds <= VERIFY_SECONDS_MAX;
+    struct verify_options *options = &verify->options;
+    char node[256];
+    cli_conn_name(&verify->cli->conn, node, sizeof(node));
+    buffer_append_text(&options->nodes, node);
+    for (uint32_t i = 0; i < options->more_nodes.count; i++) {
+        buffer_printf(&options->nodes, " %s", options->more_nodes.items[i]);
     }
-    if (strcmp(name, "--clients") == 0) {
-        return number_read(value, 1, VERIFY_CLIENTS_MAX, &options->clients);
-    }
-    if (strcmp(name, "--keys") == 0) {
-        return number_read(value, 1, VERIFY_KEYS_MAX, &options->keys);
-    }
-    if (strcmp(name, "--rate") == 0) {
-        return number_read(value, 1, VERIFY_RATE_MAX, &options->rate);
-    }
-    if (strcmp(name, "--seed") == 0) {
-        return number_read(value, 0, UINT64_MAX, &options->seed);
-    }
-    if (strcmp(name, "--levels") == 0) {
-        return levels_read(value, options->levels) && *value != '\0';
-    }
-    if (strcmp(name, "--nodes") == 0) {
-        buffer_append_byte(&options->nodes, ' ');
-        buffer_append_text(&options->nodes, value);
-        return *value != '\0' && options->nodes.size < NODES_BYTES;
-    }
-    const char **text = strcmp(name, "--faults") == 0 ? &options->faults
-                        : strcmp(name, "--svg") == 0  ? &options->svg
-                                                      : NULL;
-    if (text != NULL) {
-        *text = value;
-    }
-    return text != NULL && *value != '\0';
-}
-
-/* Parses the command line.  Returns -1 if the run should start, or else the status with which to
- * exit. */
-static int options_read(struct verify *verify, int argc, char **argv)
-{
-    for (int at = 1; at < argc; at += 2) {
-        if (strcmp(argv[at], "--help") == 0) {
-            (void)fputs(usage, stdout);
-            return EXIT_SUCCESS;
-        }
-        if (at + 1 == argc || !option_read(&verify->options, argv[at], argv[at + 1])) {
-            (void)fprintf(stderr,
-                          "minidb-cli: unknown option or invalid value: %s %s; see minidb-cli "
-                          "verify --help\n",
-                          argv[at], at + 1 < argc ? argv[at + 1] : "");
-            return EXIT_USAGE;
-        }
-    }
-    if (!verify_faults_parse(verify)) {
-        (void)fprintf(stderr, "minidb-cli: no such fault: %s; see minidb-cli verify --help\n",
-                      verify->options.faults);
-        return EXIT_USAGE;
-    }
-    return -1;
+    buffer_append_byte(&options->nodes, '\0');
 }
 
 /* ── the event loop ──────────────────────────────────────────────────────────────────────────── */
@@ -376,40 +319,31 @@ static int prove(struct verify *verify)
     return verify_is_sound(verdict) && is_proved ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
-int verify_run(struct cli *cli, int argc, char **argv)
+int verify_run(struct cli *cli, const struct verify_options *options)
 {
     struct verify *verify = mem_zalloc(sizeof(*verify));
-    uint64_t random[2] = { 0 };
-    (void)!getrandom(random, sizeof(random), 0);
+    uint64_t random = 0;
+    (void)!getrandom(&random, sizeof(random), 0);
     verify->cli = cli;
-    verify->options = (struct verify_options){
-        .seconds = 30,
-        .clients = 12,
-        .keys = 12,
-        .rate = 1000,
-        .seed = random[0] % 1000000,
-        .levels = { [MINIDB_ANY] = true, [MINIDB_QUORUM] = true, [MINIDB_STRONG] = true },
-        .faults = "auto",
-    };
-    char node[256];
-    cli_conn_name(&cli->conn, node, sizeof(node));
-    buffer_append_text(&verify->options.nodes, node);
-    int status = options_read(verify, argc, argv);
-    if (status < 0) {
-        buffer_append_byte(&verify->options.nodes, '\0');
-        prng_init(&verify->prng, verify->options.seed);
-        (void)snprintf(verify->run, sizeof(verify->run), "%016llx", (unsigned long long)random[1]);
+    verify->options = *options;
+    nodes_join(verify);
+    int status = EXIT_USAGE;
+    if (!verify_faults_parse(verify)) {
+        (void)fprintf(stderr, "minidb-cli: no such fault: %s; see minidb-cli verify --help\n",
+                      options->faults);
+    } else {
+        prng_init(&verify->prng, options->seed);
+        (void)snprintf(verify->run, sizeof(verify->run), "%016llx", (unsigned long long)random);
         /* If the password starts with a byte order mark, log in once to find out whether the mark
          * is part of the password. */
         if (password_as_shown(cli->conn.password) != NULL && cli_conn_open(&cli->conn) == 0) {
             cli_conn_close(&cli->conn);
         }
-        if (clients_open(verify)) {
+        if (verify->options.nodes.size <= NODES_BYTES && clients_open(verify)) {
             status = prove(verify);
         } else {
             (void)fprintf(stderr, "minidb-cli: not a list of nodes: %s; write each as host:port\n",
                           verify->options.nodes.data);
-            status = EXIT_USAGE;
         }
     }
     free_all(verify);

@@ -146,7 +146,9 @@ struct verify_fault {
 };
 
 struct verify_options {
-    /* The list of node addresses, terminated by a NUL. */
+    /* The values of --nodes. */
+    struct cli_word_list more_nodes;
+    /* The list of all node addresses, terminated by a NUL, which verify_run makes. */
     struct buffer nodes;
     uint64_t seconds, keys, clients, rate, seed;
     bool levels[VERIFY_LEVELS];
@@ -296,8 +298,12 @@ uint64_t verify_now_us(const struct verify *verify);
 /* Opens a new client for the addresses in `nodes`.  Returns NULL if `nodes` is not a valid list of
  * addresses. */
 struct minidb *verify_open(const struct verify *verify, const char *nodes);
-/* Runs `minidb-cli verify` and returns the exit status.  argv[0] is "verify". */
-int verify_run(struct cli *cli, int argc, char **argv);
+/* Returns the options of a run for which none is given.  It draws the seed. */
+struct verify_options verify_options_default(void);
+/* Reads the list of --levels.  Returns false if it is empty, or names an unknown level. */
+bool verify_levels_parse(struct verify_options *options, const char *text);
+/* Runs `minidb-cli verify` and returns the exit status. */
+int verify_run(struct cli *cli, const struct verify_options *options);
 
 /* ── verify_workload.c ───────────────────────────────────────────────────────────────────────── */
 

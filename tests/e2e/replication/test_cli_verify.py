@@ -151,8 +151,9 @@ class Sound(harness.TestCase):
     def test_wrong_use(self):
         with harness.Server() as server:
             for words, expected in ((("--faults", "flood"), "no such fault: flood"),
-                                    (("--levels", "most"), "--levels most"),
-                                    (("--duration", "0"), "--duration 0"), (("--keys",), "--keys")):
+                                    (("--levels", "most"), '--levels "most"'),
+                                    (("--duration", "0"), '--duration "0"'),
+                                    (("--keys",), "--keys")):
                 status, said = Verify(self, server.port, *words).end()
                 self.assertEqual(status, 2, said)
                 self.assertIn(expected, said)
