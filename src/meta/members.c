@@ -913,12 +913,18 @@ static void voters_add(const struct members *members, const struct placement *pl
     }
 }
 
+bool members_vote_as_placed(const struct placement *placement, uint32_t cluster_version)
+{
+    return placement->members_count >= MEMBERS_SAFE ||
+           (placement->replicas_count > 1 && feature_is_on(cluster_version, FEATURE_TWO_VOTERS));
+}
+
 void members_target(const struct members *members, const struct placement *placement,
-                    uint32_t group, const struct raft_config *current,
+                    uint32_t cluster_version, uint32_t group, const struct raft_config *current,
                     struct raft_config *out_target)
 {
     struct raft_config target = { .members_count = 0 };
-    bool all_learn = placement->members_count < MEMBERS_SAFE;
+    bool all_learn = !members_vote_as_placed(placement, cluster_version);
     bool all_follow = group == GROUP_META && !members_are_many(members);
     uint64_t voter = all_learn ? lone_voter(members, current) : 0;
     if (!all_learn) {
@@ -942,7 +948,7 @@ static const uint8_t *replicas_of(const struct placement *placement, uint32_t gr
     return group == GROUP_META ? placement->meta : placement->replicas[group_first(group)];
 }
 
-/* Of two members one votes: with two voters, either one's death would stop the group. */
+/* Returns the ACTIVE member that votes now, or else the oldest. */
 static uint64_t lone_voter(const struct members *members, const struct raft_config *current)
 {
     uint64_t first = 0;

@@ -38,7 +38,7 @@
 enum {
     MEMBER_TEXT_MAX = 64,
     MEMBERS_GONE_MAX = 16,         /* removed ones remembered */
-    MEMBERS_SAFE = 3,              /* with fewer to place on, a partition has one voter */
+    MEMBERS_SAFE = 3,              /* with fewer to place on, each holds everything */
     MEMBERS_BYTES_MAX = 100 << 10, /* of the whole list, encoded */
 };
 
@@ -122,8 +122,8 @@ bool member_is_elsewhere(const struct member *a, const struct member *b);
 bool members_is_gone(const struct members *members, uint64_t number, uint64_t incarnation);
 /* "ACTIVE", "DRAINING", "LEFT", "DOWN", "UNDERSIZED" */
 const char *member_state_name(enum member_state state);
-/* False when there are not enough others to place on: none would be left, or just two, of which
- * one alone would acknowledge writes that three acknowledge now. */
+/* False when there are not enough others to place on: none would be left, or just two, which
+ * do not survive the failure that three survive now. */
 bool members_can_spare(const struct members *members, const struct member *member);
 
 /* ADD: it is ACTIVE.  UPDATE: address, zone, weight.  STATE: its state.  REPLACE: another log takes
@@ -173,12 +173,15 @@ uint32_t members_groups_wanted(const struct members *members, uint32_t partition
 void members_encode(const struct members *members, struct buffer *out);
 [[nodiscard]] bool members_decode(struct members *members, struct slice bytes);
 
-/* The configuration a group should have: with fewer than three ACTIVE members its one voter stays
- * (the founder, or `current`'s voter, or who is ACTIVE) and the others learn; with three and more
- * the replicas of the placement (of this list: targets.h) vote, and nobody else holds it.  In
- * the meta group the others learn, unless they are many. */
+/* Returns whether the placement's replicas vote.  Otherwise each group has one voter: there is one
+ * ACTIVE member, or there are two with replication-factor 1 or below cluster version 0.9. */
+bool members_vote_as_placed(const struct placement *placement, uint32_t cluster_version);
+/* The configuration a group should have: the replicas of the placement (of this list: targets.h)
+ * vote, and nobody else holds it.  Where they do not, its one voter stays (the founder, or
+ * `current`'s voter, or who is ACTIVE) and the other member learns.  In the meta group the others
+ * learn, unless they are many. */
 void members_target(const struct members *members, const struct placement *placement,
-                    uint32_t group, const struct raft_config *current,
+                    uint32_t cluster_version, uint32_t group, const struct raft_config *current,
                     struct raft_config *out_target);
 /* The voter that should lead the group: the first of the placement's replicas that votes; 0: none
  * of them does yet. */

@@ -37,7 +37,7 @@
 static_assert((int)HOST_MOVERS_MAX >= (int)RAFT_PEERS_MAX, "all who go or come are shown");
 
 static const char two_left[] =
-    "ERR with two nodes left, one of them alone would acknowledge writes: add a node first";
+    "ERR with two nodes left, one failure could stop the cluster: add a node first";
 
 static enum host_change refused(struct buffer *error, const char *text)
 {

@@ -241,6 +241,59 @@ static void swap(const struct migration *migration, struct migration_step *step)
     step->action = MIGRATION_CHANGE;
 }
 
+/* ── a second voter ──────────────────────────────────────────────────────────────────────────── */
+
+bool migration_seeks_second(const struct migration *migration)
+{
+    uint32_t voters = 0, future = 0;
+    for (uint32_t i = 0; i < migration->count; i++) {
+        voters += migration->nodes[i].votes;
+        future += migration->nodes[i].should_vote;
+    }
+    return migration->prefers_two && voters == 1 && future > 1;
+}
+
+static bool is_second(const struct migration_node *node)
+{
+    return node->should_vote && node->holds && node->is_alive && node->is_ready &&
+           node->may_be_second;
+}
+
+/* Returns whether the swap would leave two voters, of which one is not fit to be needed. */
+static bool is_second_early(const struct migration *migration)
+{
+    uint32_t future = 0;
+    bool is_early = false;
+    for (uint32_t i = 0; i < migration->count; i++) {
+        const struct migration_node *node = &migration->nodes[i];
+        future += node->should_vote;
+        is_early |= node->should_vote && !node->votes && !is_second(node);
+    }
+    return future == 2 && is_early;
+}
+
+/* Gives votes to the nodes that are fit, beside the only voter, so that writes do not rest on one
+ * disk while others are awaited.  It changes nothing if there are none, or if that voter is to
+ * go. */
+static void second(const struct migration *migration, struct migration_step *step)
+{
+    struct migration_step next = { .action = MIGRATION_CHANGE, .phase = MIGRATION_SWITCHING };
+    bool has_second = false;
+    for (uint32_t i = 0; i < migration->count; i++) {
+        const struct migration_node *node = &migration->nodes[i];
+        if (node->votes && !node->should_vote) {
+            return;
+        }
+        if (node->holds) {
+            next_add(&next, node, node->votes || is_second(node));
+            has_second |= !node->votes && is_second(node);
+        }
+    }
+    if (has_second) {
+        *step = next;
+    }
+}
+
 /* ── nodes without room ──────────────────────────────────────────────────────────────────────── */
 
 /* Returns the voter that is to go and had best stay, or NULL.  A wiped disk never stays. */
@@ -281,8 +334,8 @@ bool migration_narrow(struct migration *migration)
         node->should_hold = node->should_vote = true;
         future++;
     }
-    /* Two voters would stop at the death of either, so a second one waits for the third. */
-    for (uint32_t i = 0; voters == 1 && future == 2 && wanted > 2 && i < migration->count; i++) {
+    bool awaits_third = !migration->prefers_two && voters == 1 && future == 2 && wanted > 2;
+    for (uint32_t i = 0; awaits_third && i < migration->count; i++) {
         struct migration_node *node = &migration->nodes[i];
         node->should_hold |= node->votes;
         node->should_vote = node->votes;
@@ -314,7 +367,15 @@ void migration_next(const struct migration *migration, struct migration_budget *
     }
     out_step->action = MIGRATION_WAIT;
     out_step->phase = swap_check(migration);
+    bool seeks_second = migration_seeks_second(migration);
     if (out_step->phase != MIGRATION_SWITCHING) {
+        if (seeks_second) {
+            second(migration, out_step);
+        }
+        return;
+    }
+    if (seeks_second && is_second_early(migration)) {
+        out_step->phase = MIGRATION_COPYING;
         return;
     }
     out_step->leader = successor(migration);

@@ -9,10 +9,12 @@
  *   go     nodes that learn and should not hold it; a voter whose disk was wiped goes, too
  *   lead   a leader that is to give up its vote hands over first, so that nobody waits
  *   swap   when all who are to vote have caught up, the voters change places at once
+ *   second a group's only voter does not wait for all: those who have caught up vote beside it
  *
  * What always holds
  *   - A change of voters begins only when, of those who vote after it, a majority lives and has
  *     caught up: the group can commit right after it, and never gives up its last good copies.
+ *   - One voter becomes two only with a node that `may_be_second`, since both are then needed.
  *   - A node is never added that does not answer: it would use up the budget and gain nothing.
  *   - A node is added only when it has said that it has room.  If it has none, a voter that was to
  *     go stays in its place, and the rest of the move goes ahead (migration_narrow).
@@ -44,6 +46,8 @@ struct migration_node {
     bool lacks_room, may_lack_room;
     /* The node is to leave the cluster, and not only this group. */
     bool is_leaving;
+    /* The node may vote although the group then cannot do without it. */
+    bool may_be_second;
 };
 
 struct migration {
@@ -51,6 +55,8 @@ struct migration {
     struct migration_node nodes[MIGRATION_NODES_MAX];
     uint64_t leader; /* who asks */
     uint64_t bytes;  /* of the group's data */
+    /* Two voters are better than one, as they are from cluster version 0.9 on. */
+    bool prefers_two;
 };
 
 /* What one leader has under way, all its groups together. */
@@ -97,6 +103,8 @@ struct migration_step {
 
 /* "settled", "queued", ... */
 const char *migration_phase_name(enum migration_phase phase);
+/* Returns whether the group has one voter, and would rather have two. */
+bool migration_seeks_second(const struct migration *migration);
 /* Changes the goal to one without the nodes that lack room.  Returns whether there are any. */
 bool migration_narrow(struct migration *migration);
 /* Adds what the group has under way.  To be done for all groups of a leader, before migration_next

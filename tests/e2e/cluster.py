@@ -302,17 +302,24 @@ class Cluster:
             self.wait_steady()
         self.missed_at_start = self.missed_leaders()
 
+    def has_one_voter_of_two(self, factor):
+        """Returns whether these are two nodes of which one stays a learner."""
+        if len(self.nodes) != 2:
+            return False
+        version = self.nodes[0].asked("NODES")[0].get("cluster_version") or "0.2"
+        return factor == 1 or tuple(map(int, version.split("."))) < (0, 9)
+
     def wait_settled(self, timeout_s=60):
         """Waits until every partition has a leader, all its voters and no learner, and every node
         takes part: it leads some, or has caught up with the only group.  Returns how many
-        partitions each node leads.  In a cluster of two, one node leads all and the other is a
-        learner."""
+        partitions each node leads.  Where only one of two nodes votes, it leads all and the other
+        is a learner."""
         factor = self.option("--replication-factor", 3)
-        learners = int(len(self.nodes) == len(self.running()) == 2)
-        copies = 2 if learners else min(factor, len(self.running()))
         deadline = time.monotonic() + timeout_s
         while time.monotonic() < deadline:
             try:
+                learners = int(len(self.running()) == 2 and self.has_one_voter_of_two(factor))
+                copies = 2 if learners else min(factor, len(self.running()))
                 shards = self.nodes[0].asked("SHARDS")
                 leaders = [shard["leader"] for shard in shards]
                 roles = [[one["role"] for one in shard["replicas"]] for shard in shards]

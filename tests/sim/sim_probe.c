@@ -127,7 +127,8 @@ void probe_target(const struct sim_machine *machine, uint32_t group,
 {
     struct node *node = machine->node;
     members_target(&node->cluster.members, &cluster_targets(&node->cluster)->placement,
-                   replica_of(machine, group)->group, current, out);
+                   node->cluster.meta.cluster_version, replica_of(machine, group)->group, current,
+                   out);
 }
 
 bool probe_is_as_wanted(const struct sim_machine *machine, uint32_t group,

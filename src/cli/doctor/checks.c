@@ -95,7 +95,14 @@ static void few_nodes(struct checker *checker, const struct doctor_node *node)
     double wanted = checker->facts->nodes_count < 3
                         ? 3
                         : checker_number(checker, node, FROM_SETTINGS, "replication-factor");
-    if (checker->facts->nodes_count < wanted) {
+    if (checker->facts->nodes_count == 2) {
+        FIND(SAY("The cluster has 2 of the %.0f nodes that it needs, so the stop of one can stop "
+                 "it.",
+                 wanted),
+             .advice = "Start a third node with `minidb --node-id NAME --seed HOST:CLUSTER-PORT`. "
+                       "If one of the two is lost for good, send `CLUSTER RECOVER NAME` to the "
+                       "other.");
+    } else if (checker->facts->nodes_count < wanted) {
         FIND(SAY("The cluster has %u of the %.0f nodes that it needs.", checker->facts->nodes_count,
                  wanted),
              .advice = "Start more nodes with `minidb --node-id NAME --seed HOST:CLUSTER-PORT`.");

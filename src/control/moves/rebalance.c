@@ -12,6 +12,7 @@
 #include "control/leaders/leadership.h"
 #include "control/moves/move_states.h"
 #include "control/moves/search_index_wait.h"
+#include "control/moves/second_vote.h"
 #include "control/status/capacity_check.h"
 #include "io/log.h"
 #include "partition/shard.h"
@@ -36,7 +37,7 @@ static_assert(MIGRATION_PHASES << PHASE_SHIFT <= UINT8_MAX, "a phase fits into a
 struct settled {
     uint64_t term, config_index;
     uint64_t epoch; /* of the list of members; 0: not known */
-    uint32_t replication_factor;
+    uint32_t replication_factor, cluster_version;
 };
 
 /* A change of voters that waits for the replicas to be compared. */
@@ -131,7 +132,8 @@ static struct settled settled_now(struct cluster *cluster, const struct replica 
     const struct targets *targets = cluster_targets(cluster);
     struct settled now = { .term = replica->term,
                            .epoch = targets->epoch,
-                           .replication_factor = targets->replication_factor };
+                           .replication_factor = targets->replication_factor,
+                           .cluster_version = cluster->meta.cluster_version };
     (void)raft_config(replica->raft, &now.config_index);
     return now;
 }
@@ -139,7 +141,8 @@ static struct settled settled_now(struct cluster *cluster, const struct replica 
 static bool settled_equal(const struct settled *a, const struct settled *b)
 {
     return a->term == b->term && a->config_index == b->config_index && a->epoch == b->epoch &&
-           a->replication_factor == b->replication_factor;
+           a->replication_factor == b->replication_factor &&
+           a->cluster_version == b->cluster_version;
 }
 
 /* The group is where it should be.  Of a group that this node leads the target is computed only
@@ -155,8 +158,8 @@ static bool is_settled(struct cluster *cluster, const struct replica *replica,
             return true;
         }
     }
-    members_target(&cluster->members, &cluster_targets(cluster)->placement, replica->group, current,
-                   out_target);
+    members_target(&cluster->members, &cluster_targets(cluster)->placement,
+                   cluster->meta.cluster_version, replica->group, current, out_target);
     bool is_there = raft_config_equal(current, out_target);
     if (leads && is_there) {
         cluster->moves->settled[replica->slot] = now;
@@ -179,6 +182,7 @@ static bool migration_make(struct cluster *cluster, const struct replica *replic
     out->count = 0;
     out->leader = cluster->consensus->options.node;
     out->bytes = bytes_of(cluster, replica);
+    out->prefers_two = feature_is_on(cluster->meta.cluster_version, FEATURE_TWO_VOTERS);
     for (uint32_t i = 0; i < current->members_count; i++) {
         struct migration_node *holder = node_add(out, &current->members[i]);
         holder->holds = true;
@@ -281,7 +285,14 @@ static void change(struct cluster *cluster, struct replica *replica,
                                      step->next[i].votes ? RAFT_VOTER : RAFT_LEARNER);
         ASSERT(added);
     }
+    uint64_t at = 0;
+    bool is_alone =
+        raft_config_is_alone(raft_config(replica->raft, &at), cluster->consensus->options.node);
     enum raft_result result = consensus_change(cluster->consensus, replica, &next);
+    if (result == RAFT_OK && is_alone) {
+        /* If a power loss took this entry, the node would go on as the only voter. */
+        aof_sync_recorded(cluster->shard->aof);
+    }
     if (result != RAFT_OK && result != RAFT_CONFIG_PENDING) {
         log_event(cluster->log, LOG_DEBUG, "config_change_refused", LOG_GROUP(replica->group),
                   LOG_U64("result", result));
@@ -475,6 +486,7 @@ void rebalance_step(struct cluster *cluster)
 {
     const struct consensus *consensus = cluster->consensus;
     struct migration_budget budget = { .bytes = 0 };
+    struct second_votes seconds = { 0 };
     struct migration migration;
     struct migration_step step;
     if (cluster->moves->epoch_seen != cluster->members.epoch) { /* moves may be over in a second */
@@ -487,6 +499,7 @@ void rebalance_step(struct cluster *cluster)
         cluster->moves->phases[i] = moves ? MIGRATION_SWITCHING : MIGRATION_SETTLED;
         if (moves) {
             migration_count(&migration, &budget);
+            second_votes_note(cluster, replica, &migration, &seconds);
         }
     }
     for (uint32_t i = 0; i < consensus->count; i++) {
@@ -497,6 +510,7 @@ void rebalance_step(struct cluster *cluster)
             index_wait_end(cluster->index_waits, i);
             continue; /* a joint configuration the leader leaves by itself */
         }
+        second_votes_offer(cluster, replica, &seconds, &migration);
         bool lacks_room = room_consider(cluster, replica, &migration);
         if (replica->group == GROUP_META) {
             meta_next(cluster, replica, &migration, &step);

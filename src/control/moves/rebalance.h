@@ -8,7 +8,8 @@
  *
  *   QUEUED      Other groups use up the budget of bytes on their way, or the step has to wait
  *               for another change, as the meta group's only vote does for the data.
- *   COPYING     The new nodes are learners, and fetch snapshots and the log.
+ *   COPYING     The new nodes are learners, and fetch snapshots and the log.  A second voter waits
+ *               here until it has all its groups (second_vote.h).
  *   INDEXING    They build their search indexes (search_index_wait.h).
  *   SWITCHING   A leader that is to lose its vote hands over, if another voter stays.  The
  *               replicas are compared, and then one joint consensus promotes the learners and

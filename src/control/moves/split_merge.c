@@ -204,7 +204,8 @@ void regrouping_follow(struct cluster *cluster)
 static bool is_as_placed(struct cluster *cluster, uint32_t group, const struct raft_config *config)
 {
     struct raft_config target;
-    members_target(&cluster->members, &cluster_targets(cluster)->placement, group, config, &target);
+    members_target(&cluster->members, &cluster_targets(cluster)->placement,
+                   cluster->meta.cluster_version, group, config, &target);
     return raft_config_equal(config, &target);
 }
 
@@ -260,8 +261,9 @@ static void end_groups(struct cluster *cluster)
 static bool should_hold(struct cluster *cluster, const struct replica *replica)
 {
     struct raft_config target;
-    members_target(&cluster->members, &cluster_targets(cluster)->placement, replica->group,
-                   &replica->applied_config, &target);
+    members_target(&cluster->members, &cluster_targets(cluster)->placement,
+                   cluster->meta.cluster_version, replica->group, &replica->applied_config,
+                   &target);
     return raft_config_find(&target, cluster->consensus->options.node) >= 0;
 }
 

@@ -372,6 +372,35 @@ static bool is_forced(enum loss_outcome outcome)
     return outcome != LOSS_NONE && outcome != LOSS_STUCK;
 }
 
+/* Returns true if this node's log has a change of the members or settings that it has not
+ * applied. */
+static bool is_list_changing(const struct cluster *cluster)
+{
+    const struct replica *meta = consensus_replica(cluster->consensus, GROUP_META);
+    for (uint64_t at = meta->applied + 1; at <= raft_last_index(meta->raft); at++) {
+        uint64_t term = 0;
+        uint8_t kind = 0;
+        if (!raft_entry_at(meta->raft, at, &term, &kind) || kind == ENTRY_META) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns the fewest voters that the group can have had.  The other of two nodes may have voted
+ * alone if this node's promotion was never committed, or if it was about to be drained. */
+static uint32_t voters_certain(struct cluster *cluster, const struct replica *replica)
+{
+    const struct placement *placement = &cluster_targets(cluster)->placement;
+    uint64_t config_index = 0;
+    (void)raft_config(replica->raft, &config_index);
+    bool is_in_doubt = placement->members_count < MEMBERS_SAFE &&
+                       (config_index > replica->commit_index || is_list_changing(cluster));
+    return members_vote_as_placed(placement, cluster->meta.cluster_version) && !is_in_doubt
+               ? placement->replicas_count
+               : 1;
+}
+
 /* Plans the recovery of each group, and appends to each surviving node's `orders` the groups that
  * it is to take over.  Orders that may lose entries are appended to `losses` too.  Returns false if
  * a node's report is malformed. */
@@ -380,8 +409,6 @@ static bool plan_make(struct cluster *cluster, struct buffer *orders, struct buf
     struct quorum_loss *loss = cluster->loss;
     struct loss_survivor survivors[MEMBERS_MAX];
     struct slice reports[MEMBERS_MAX];
-    const struct placement *placement = &cluster_targets(cluster)->placement;
-    uint32_t voters = placement->members_count < MEMBERS_SAFE ? 1 : placement->replicas_count;
     mem_free(loss->plan);
     loss->plan = mem_zalloc((cluster->consensus->partitions + 1) * sizeof(*loss->plan));
     for (uint32_t i = 0; i < loss->witnesses_count; i++) {
@@ -400,6 +427,7 @@ static bool plan_make(struct cluster *cluster, struct buffer *orders, struct buf
         }
         struct loss_replica order;
         uint32_t best = 0;
+        uint32_t voters = voters_certain(cluster, cluster->consensus->replicas[slot]);
         loss->plan[slot].outcome =
             loss_plan(survivors, loss->witnesses_count, voters, &best, &order);
         if (is_forced(loss->plan[slot].outcome)) {

@@ -173,8 +173,8 @@ static void placement_look(struct cluster *cluster, const struct replica *replic
     uint64_t own_index = 0;
     const struct raft_config *own = raft_config(replica->raft, &own_index);
     struct raft_config target;
-    members_target(&cluster->members, &cluster_targets(cluster)->placement, replica->group, config,
-                   &target);
+    members_target(&cluster->members, &cluster_targets(cluster)->placement,
+                   cluster->meta.cluster_version, replica->group, config, &target);
     uint64_t self = cluster->consensus->options.node;
     int at = raft_config_find(own, self);
     bool is_own =

@@ -28,7 +28,8 @@ static struct raft_config newest_config(const struct group_log *log)
 
 /* Returns true if this node is the group's only voter, so that it has no peer to ask for lost
  * entries, and uses what is left.  The lost entries may have added voters, so the member list,
- * which is always synced, must also have fewer than three members (members_target). */
+ * which is always synced, must also have fewer than three members.  The vote of a second member
+ * is synced as it is given, and that member cannot be elected without this one. */
 static bool votes_alone(const struct recovery_member *member, const struct group_log *log,
                         const struct recovery_verdict *verdict)
 {

@@ -32,7 +32,7 @@ uint32_t roles_replica_count(struct host *host, uint32_t groups)
         uint32_t copies = 0;
         for (uint32_t i = 0; i < first.replica_count; i++) {
             /* A learner does not count, because it is still copying the data, unless it is the
-             * second of two nodes. */
+             * second of two nodes, which with replication-factor 1 never votes. */
             copies += node_set_has(&alive, first.replicas[i].member) &&
                       (!first.replicas[i].is_learner || first.replica_count == 2);
         }

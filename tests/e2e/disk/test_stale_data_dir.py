@@ -11,6 +11,8 @@ import cluster
 import harness
 from cluster import await_true
 
+ONE_VOTER = "--initial-cluster-version", "0.8"      # The second of two nodes stays a learner.
+
 
 def members(node):
     """NODES as this node sees it, by id."""
@@ -173,7 +175,7 @@ class Copies(harness.TestCase):
 
     def test_a_copy_from_when_the_node_voted_alone(self):
         """It would lead everything beside the others."""
-        with cluster.Quick(2) as nodes:
+        with cluster.Quick(2, *ONE_VOTER) as nodes:
             nodes[0].stop()
             copy = nodes[0].directory + ".old"
             shutil.copytree(nodes[0].directory, copy)
@@ -263,7 +265,7 @@ class Copies(harness.TestCase):
 
     def check_that_the_only_voter_gives_way(self, is_damaged):
         """The learner has what was acknowledged since."""
-        with cluster.Quick(2, "--partitions", "16") as nodes:
+        with cluster.Quick(2, "--partitions", "16", *ONE_VOTER) as nodes:
             write(nodes[0], "first", 500)
             nodes[0].stop()
             copy = shutil.copytree(nodes[0].directory, nodes[0].directory + ".old")
@@ -282,6 +284,52 @@ class Copies(harness.TestCase):
             self.assertRegex(nodes[0].log(), "event=data_outdated .*CLUSTER RECOVER")
             self.assertEqual(cluster.ask_until_node(nodes[1], "CLUSTER", "RECOVER", "n1")[0],
                              "complete")
+            self.assertEqual(missing(nodes[1], keys), [])
+
+    def test_either_of_two_nodes_has_every_acknowledged_write(self):
+        for lost in range(2):
+            with self.subTest(lost), cluster.Quick(2, "--partitions", "16",
+                                                   "--request-timeout", "2000") as nodes:
+                survivor, name = nodes[1 - lost], f"n{lost + 1}"
+                keys = write(nodes[0], "key", 500)
+                survivor.kill()
+                self.assertRegex(nodes[lost].command("SET", "alone", "v"), "^(NOQUORUM|UNKNOWN)")
+                nodes[lost].kill()
+                shutil.rmtree(nodes[lost].directory)
+                survivor.start()
+                answer = cluster.ask_until_node(survivor, "CLUSTER", "RECOVER", name)
+                self.assertEqual(answer[-2:], ["empty", []])
+                self.assertEqual(missing(survivor, keys), [])
+                self.assertEqual(survivor.command("SET", "alone", "v"), "OK")
+
+    def test_an_older_copy_of_one_of_two_voters(self):
+        with cluster.Quick(2, "--partitions", "16") as nodes:
+            nodes[0].stop()
+            copy = shutil.copytree(nodes[0].directory, nodes[0].directory + ".old")
+            nodes[0].start()
+            nodes.wait_settled()
+            keys = write(nodes[0], "key", 500)
+            nodes[0].stop()
+            put_back(nodes[0], copy)
+            nodes[0].start(wait=False)
+            await_true("n2 notices", lambda: "event=copies_wait" in nodes[1].log())
+            self.assertEqual(cluster.ask_until_node(nodes[1], "CLUSTER", "RECOVER", "n1")[:2],
+                             ["complete", 16])
+            await_true("it is admitted", lambda: "event=admitted" in nodes[0].log())
+            nodes.wait_settled()
+            self.assertEqual(missing(nodes[0], keys), [])
+
+    def test_a_damaged_log_on_one_of_two_voters(self):
+        with cluster.Quick(2, "--partitions", "16") as nodes:
+            keys = write(nodes[0], "key", 500)
+            nodes[1].stop()
+            self.assertGreater(damage(nodes[1].directory, b"key:0"), 0)
+            nodes[1].start(wait=False)
+            await_true("the way out is named", lambda: re.search(
+                "event=recovery_waits .*CLUSTER RECOVER", nodes[1].log()) is not None)
+            self.assertEqual(cluster.ask_until_node(nodes[0], "CLUSTER", "RECOVER")[:2],
+                             ["complete", 16])
+            nodes.wait_settled()
             self.assertEqual(missing(nodes[1], keys), [])
 
     def test_one_of_two_replicas_is_lost(self):

@@ -193,6 +193,7 @@ class Containers(Case):
             return "on 2 nodes" in said and "does not answer" not in said or said
 
         harness.await_true("both nodes answer", has_judged_both, pause_s=0.2)
+        self.assertIn("Start a third node", self.found("few-nodes")[0]["advice"])
         self.assertEqual(self.found("seed"), [])
         self.assertIn("Check by hand:\n  localhost has no seed", self.cli("doctor").stdout)
         by_hand = json.loads(self.cli("doctor", "--json").stdout)["by_hand"]

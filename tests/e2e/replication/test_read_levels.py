@@ -242,10 +242,10 @@ class Contradictions(unittest.TestCase):
 
 
 class TwoNodes(unittest.TestCase):
-    """The second node does not vote."""
+    """At this cluster version the second node does not vote."""
 
     def test_both_are_asked_and_either_is_mended(self):
-        with cluster.Cluster(2) as nodes:
+        with cluster.Cluster(2, "--initial-cluster-version", "0.8") as nodes:
             for victim in nodes.nodes:
                 key, value = key_to_damage(nodes[0], victim)
                 is_whole = functools.partial(is_all, nodes[1], key, value)

@@ -78,6 +78,10 @@ static void refound(struct scene *scene, enum fate fate)
 
 static void grow(struct scene *scene)
 {
+    /* The survivor is to go on without the joiner. */
+    CHECK(begins(
+        ASK(scene->survivor, "CONFIG", "SET", "CLUSTER", "groups", "1", "replication-factor", "1"),
+        "+OK"));
     /* The shelf has the fourth address. */
     struct machine *joiner = member_start(scene->nodes.world, 5, (const char *const[]){ NULL });
     wait_ms(&scene->nodes, 10000);

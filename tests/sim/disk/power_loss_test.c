@@ -367,7 +367,7 @@ TEST(a_node_that_kept_its_power_delivers_new_messages)
 /* Such a voter is no suspect, so nothing raises the versions but the command in RECOVERY.md. */
 TEST(the_only_voter_of_two_nodes_goes_on_with_lower_versions)
 {
-    struct several nodes = relaxed_with(1, 2, NULL, NULL);
+    struct several nodes = relaxed_with(1, 2, "initial-cluster-version", "0.8");
     int64_t version = write_new(nodes.leader);
     char line[48];
     all_off(&nodes, NULL);
@@ -375,6 +375,28 @@ TEST(the_only_voter_of_two_nodes_goes_on_with_lower_versions)
     CHECK(number_of(say(nodes.leader, "SETV k new")) < version);
     (void)snprintf(line, sizeof(line), "STANDBY RAISE %" PRId64, version);
     CHECK(say(nodes.leader, line)[0] != '-');
+    CHECK(number_of(say(nodes.leader, "SETV k new")) > version);
+    several_free(&nodes);
+}
+
+TEST(two_voters_keep_a_write_that_one_of_them_has_lost)
+{
+    for (uint32_t at = 0; at < 2; at++) {
+        struct several nodes = relaxed_with(1, 2, NULL, NULL);
+        (void)write_new(nodes.leader);
+        all_off(&nodes, nodes.machines[at]);
+        all_on(&nodes, BACK_MS);
+        CHECK(begins(say(nodes.leader, "GET k"), "$3\r\nnew"));
+        several_free(&nodes);
+    }
+}
+
+TEST(two_voters_go_on_with_higher_versions)
+{
+    struct several nodes = relaxed_with(1, 2, NULL, NULL);
+    int64_t version = write_new(nodes.leader);
+    all_off(&nodes, NULL);
+    all_on(&nodes, BACK_MS);
     CHECK(number_of(say(nodes.leader, "SETV k new")) > version);
     several_free(&nodes);
 }

@@ -43,6 +43,14 @@ static struct several filled(uint64_t seed, uint32_t count, const char *factor)
     return nodes;
 }
 
+static struct several filled_with_learner(uint64_t seed)
+{
+    struct several nodes = voter_and_learner(seed);
+    write_keys(nodes.machines[0], "a");
+    wait_ms(&nodes, 100);
+    return nodes;
+}
+
 static const char *name_of(const struct machine *machine)
 {
     return sim_node_name(machine->node);
@@ -148,7 +156,7 @@ TEST(the_last_of_three_says_that_writes_may_be_missing)
 
 TEST(the_learner_of_two_nodes_goes_on)
 {
-    struct several nodes = filled(2, 2, "3");
+    struct several nodes = filled_with_learner(2);
     lose(&nodes, nodes.machines[0]);
     CHECK(begins(ASK(nodes.machines[1], "CLUSTER", "RECOVER", "node1"), "*6"));
     check_keys(nodes.machines[1], "$1\r\na");
@@ -290,7 +298,7 @@ TEST(a_list_that_catches_up_while_the_reports_come_recovers_nothing)
 
 TEST(a_copy_that_votes_alone_takes_no_write_until_all_have_answered)
 {
-    struct several nodes = filled(4, 2, "3");
+    struct several nodes = filled_with_learner(4);
     struct machine *voter = nodes.machines[0];
     struct sim_node *shelf = sim_node_new(nodes.world, "shelf");
     stop(voter);

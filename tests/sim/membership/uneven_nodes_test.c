@@ -370,12 +370,13 @@ TEST(a_small_node_gets_no_share_at_a_join_or_a_split)
     ends_well(&sized);
 }
 
-TEST(a_second_voter_waits_for_a_third_that_has_room)
+TEST(a_second_voter_does_not_wait_for_a_third_that_lacks_room)
 {
     struct sized sized = filled(2, 60, on_demand);
     (void)sized_add(&sized, TINY);
     write_for(&sized, 8000);
-    CHECK_EQ(groups_short_of(&sized, 2), 1);
+    CHECK_EQ(groups_short_of(&sized, 2), 0);
+    CHECK_EQ(groups_short_of(&sized, 3), 1);
     CHECK_EQ(data_on(sized.many->machines[1]), data_on(sized.many->machines[0]));
     ends_well(&sized);
 }

@@ -2,7 +2,8 @@
  * learner_repair_test.c — replicas that do not vote: ALL asks them, and they are compared and
  * mended.
  *
- * Of two nodes one is a learner for good.  The judge is what the client has written.
+ * Below cluster version 0.9 one of two nodes is a learner for good.  Some scenes are also played
+ * with two voters.  The judge is what the client has written.
  */
 #include "support/filled_cluster.h"
 
@@ -20,11 +21,16 @@ static void repair_from(const struct several *nodes, const struct machine *right
     wait_ms(nodes, 2000);
 }
 
+static struct several two(uint64_t seed, bool do_both_vote)
+{
+    return fill(do_both_vote ? several_new(seed, 2) : voter_and_learner(seed));
+}
+
 /* ── ALL ─────────────────────────────────────────────────────────────────────────────────────── */
 
 TEST(all_names_a_learner_that_is_silent_or_differs)
 {
-    struct several nodes = filled(1, 2);
+    struct several nodes = fill(voter_and_learner(1));
     cut_off(&nodes, nodes.first);
     CHECK(names(ASK(nodes.leader, "GET", "k", "ALL"), "-NOQUORUM", nodes.first));
     CHECK(begins(ASK(nodes.leader, "GET", "k", "QUORUM"), RIGHT));
@@ -39,7 +45,7 @@ TEST(all_names_a_learner_that_is_silent_or_differs)
 
 TEST(all_waits_until_the_learner_has_applied_the_write)
 {
-    struct several nodes = filled(2, 2);
+    struct several nodes = fill(voter_and_learner(2));
     verify_on(nodes.leader)->next_ms = UINT64_MAX; /* comparing would end the halt */
     wait_ms(&nodes, 100);
     halt_followers(&nodes, true);
@@ -53,7 +59,7 @@ TEST(all_waits_until_the_learner_has_applied_the_write)
 /* So reads at ALL go on while partitions move. */
 TEST(all_leaves_out_a_learner_that_is_getting_its_copy)
 {
-    struct several nodes = filled(3, 2);
+    struct several nodes = fill(voter_and_learner(3));
     snapshot_transfers_set_rate(nodes.leader->minidb->cluster.transfers, 1 << 20);
     copy_to_laggards(nodes.leader->minidb->shard.consensus);
     cut_off(&nodes, nodes.first);
@@ -78,7 +84,7 @@ TEST(all_leaves_out_a_learner_that_is_getting_its_copy)
 TEST(either_of_two_is_mended_by_the_other)
 {
     for (uint64_t seed = 4; seed < 6; seed++) {
-        struct several nodes = filled(seed, 2);
+        struct several nodes = fill(voter_and_learner(seed));
         struct machine *wrong = seed == 4 ? nodes.first : nodes.leader;
         flip(&nodes, wrong, "k");
         wait_ms(&nodes, 8000);
@@ -92,7 +98,7 @@ TEST(either_of_two_is_mended_by_the_other)
 /* Once is enough only if both stand at the same index. */
 TEST(a_leader_is_mended_while_it_takes_writes)
 {
-    struct several nodes = filled(6, 2);
+    struct several nodes = fill(voter_and_learner(6));
     struct slice request = slice_from("INCR {k}n\r\n");
     CHECK(begins(ASK(nodes.leader, "SETRANGE", "{k}large", "3000000", "x"), ":"));
     for (uint32_t i = 0; i < 3000; i++) {
@@ -113,7 +119,7 @@ TEST(a_leader_is_mended_while_it_takes_writes)
 /* It cannot confirm the voter then, and need not: it must not take the partition down. */
 TEST(a_learner_that_wrote_on_its_damage_disputes_nothing)
 {
-    struct several nodes = filled(7, 2);
+    struct several nodes = fill(voter_and_learner(7));
     CHECK(begins(ASK(nodes.leader, "SET", "k", "ri"), "+OK"));
     put_off_comparing(&nodes);
     flip(&nodes, nodes.first, "k");
@@ -125,10 +131,10 @@ TEST(a_learner_that_wrote_on_its_damage_disputes_nothing)
 /* The voter is a majority, and would wipe out the only good copy. */
 TEST(one_against_one_waits_for_an_operator)
 {
-    for (uint64_t seed = 8; seed < 10; seed++) {
-        struct several nodes = filled(seed, 2);
-        struct machine *right = seed == 8 ? nodes.first : nodes.leader;
-        drop(&nodes, seed == 8 ? nodes.leader : nodes.first, "k");
+    for (uint64_t seed = 8; seed < 12; seed++) {
+        struct several nodes = two(seed, /* do_both_vote= */ seed >= 10);
+        struct machine *right = seed % 2 == 0 ? nodes.first : nodes.leader;
+        drop(&nodes, seed % 2 == 0 ? nodes.leader : nodes.first, "k");
         wait_ms(&nodes, 10000);
         CHECK(holds(&nodes, right, "k"));
         CHECK(begins(ASK(nodes.leader, "GET", "k", "STRONG"), "-CLUSTERDOWN"));
@@ -139,7 +145,7 @@ TEST(one_against_one_waits_for_an_operator)
 
 TEST(a_dispute_does_not_end_because_the_learner_is_gone)
 {
-    struct several nodes = filled(10, 2);
+    struct several nodes = fill(voter_and_learner(10));
     drop(&nodes, nodes.first, "k");
     wait_ms(&nodes, 10000);
     cut_off(&nodes, nodes.first);
@@ -152,7 +158,7 @@ TEST(a_dispute_does_not_end_because_the_learner_is_gone)
 
 TEST(nor_because_the_learner_finds_other_damage_beside_it)
 {
-    struct several nodes = filled(15, 2);
+    struct several nodes = fill(voter_and_learner(15));
     char key[24];
     key_name(&nodes, /* is_beside= */ true, 0, key);
     CHECK(begins(ASK(nodes.leader, "SET", key, "right"), "+OK"));
@@ -166,19 +172,22 @@ TEST(nor_because_the_learner_finds_other_damage_beside_it)
 
 TEST(nor_because_the_voter_is_drained)
 {
-    struct several nodes = filled(16, 2);
-    drop(&nodes, nodes.first, "k");
-    wait_ms(&nodes, 10000);
-    CHECK(begins(ASK(nodes.leader, "CLUSTER", "DRAIN", sim_node_name(nodes.leader->node)), "+OK"));
-    wait_ms(&nodes, 20000);
-    CHECK(holds(&nodes, nodes.leader, "k"));
-    CHECK(begins(ASK(nodes.first, "GET", "k", "STRONG"), "-CLUSTERDOWN"));
-    several_free(&nodes);
+    for (uint32_t voters = 1; voters <= 2; voters++) {
+        struct several nodes = two(16, /* do_both_vote= */ voters == 2);
+        drop(&nodes, nodes.first, "k");
+        wait_ms(&nodes, 10000);
+        CHECK(begins(ASK(nodes.leader, "CLUSTER", "DRAIN", sim_node_name(nodes.leader->node)),
+                     "+OK"));
+        wait_ms(&nodes, 20000);
+        CHECK(holds(&nodes, nodes.leader, "k"));
+        CHECK(begins(ASK(nodes.first, "GET", "k", "STRONG"), "-CLUSTERDOWN"));
+        several_free(&nodes);
+    }
 }
 
 static struct several damaged_and_alone(uint64_t seed)
 {
-    struct several nodes = filled(seed, 2);
+    struct several nodes = fill(voter_and_learner(seed));
     cut_off(&nodes, nodes.first);
     flip(&nodes, nodes.leader, "k");
     wait_ms(&nodes, 20000);
@@ -198,7 +207,7 @@ TEST(a_voter_alone_serves_again_when_its_damage_is_overwritten)
 /* The operator trusts a learner that cannot send all that it is asked for. */
 TEST(a_leader_does_not_halt_for_what_does_not_come)
 {
-    struct several nodes = filled(18, 2);
+    struct several nodes = fill(voter_and_learner(18));
     char key[24], line[48];
     key_name(&nodes, /* is_beside= */ true, 0, key);
     CHECK(begins(ASK(nodes.leader, "SET", key, "right"), "+OK"));
@@ -232,7 +241,7 @@ TEST(a_damaged_voter_is_mended_when_the_learner_is_back)
 
 TEST(quorum_at_a_learner_does_not_take_the_voters_word_against_its_own)
 {
-    struct several nodes = filled(12, 2);
+    struct several nodes = fill(voter_and_learner(12));
     put_off_comparing(&nodes);
     drop(&nodes, nodes.leader, "k");
     CHECK(begins(ASK(nodes.first, "GET", "k", "QUORUM"), "-CLUSTERDOWN"));
@@ -245,7 +254,7 @@ TEST(two_nodes_mend_each_other_whatever_the_network_does)
 {
     static const char *const levels[] = { "ANY", "STRONG", "QUORUM", "ALL" };
     for (uint64_t seed = 100; seed < 104; seed++) {
-        struct several nodes = filled(seed, 2);
+        struct several nodes = fill(voter_and_learner(seed));
         struct prng prng;
         prng_init(&prng, seed);
         for (uint32_t harm = 0; harm < 10; harm++) {
@@ -267,6 +276,16 @@ TEST(two_nodes_mend_each_other_whatever_the_network_does)
             CHECK(begins(ASK(wrong, "GET", "k", "ALL"), RIGHT));
         }
         CHECK(begins(ASK(nodes.first, "GET", "{k}n", "ALL"), "$2\r\n80"));
+        end_all_right(&nodes);
+    }
+}
+
+TEST(either_of_two_voters_is_mended_by_the_other)
+{
+    for (uint64_t seed = 4; seed < 6; seed++) {
+        struct several nodes = filled(seed, 2);
+        flip(&nodes, seed == 4 ? nodes.first : nodes.leader, "k");
+        wait_ms(&nodes, 8000);
         end_all_right(&nodes);
     }
 }

@@ -65,7 +65,7 @@ TEST(what_a_bad_file_held_comes_from_the_peers)
 
 TEST(a_learner_fetches_as_well)
 {
-    struct several nodes = several_new(23, 2);
+    struct several nodes = voter_and_learner(23);
     CHECK(begins(ASK(nodes.leader, "MSET", "k", "right", "{k}other", "right"), "+OK"));
     put_off_comparing(&nodes);
     harm_snapshot(&nodes, nodes.first, HARM_FLIP);

@@ -25,12 +25,13 @@ static struct transfer_stats transfers_on(const struct machine *machine)
     return snapshot_transfers_stats(cluster_on(machine)->transfers);
 }
 
-/* Some of its partitions are large, and the others empty.  With max-data there are no deltas. */
-static struct many *filled_node(struct contents contents)
+/* With max-data there are no deltas. */
+#define SLOW "partitions", "16", "migrate-rate", "1", "max-data", "1gb"
+
+/* Some of its partitions are large, and the others empty. */
+static struct many *filled_node(struct contents contents, const char *const *options)
 {
-    static const char *const slow[] = { "partitions", "16", "migrate-rate", "1", "max-data",
-                                        "1gb",        NULL };
-    struct many *many = many_new(1, 1, slow);
+    struct many *many = many_new(1, 1, options);
     struct machine *asked = connected(many->machines[0]);
     for (uint32_t i = 0; i < keys_of(contents); i++) {
         char tag[16], key[32], last[16];
@@ -45,7 +46,8 @@ static struct many *filled_node(struct contents contents)
 
 static void check_copies(uint32_t newcomers, struct contents contents)
 {
-    struct many *many = filled_node(contents);
+    static const char *const options[] = { SLOW, NULL };
+    struct many *many = filled_node(contents, options);
     for (uint32_t i = 0; i < newcomers; i++) {
         (void)many_add(many);
         many_wait(many, 1000);
@@ -75,11 +77,13 @@ TEST(a_sender_that_is_busy_costs_nothing_that_has_come)
     check_copies(2, (struct contents){ 3, SMALL_VALUE });
 }
 
-/* The move gives votes to two nodes, of which one has the group already. */
+/* The move gives votes to two nodes, of which one has the group already.  From cluster version 0.9
+ * on that one would have its vote too. */
 TEST(the_status_of_a_move_follows_the_copy)
 {
     enum { LARGE_MIB = 3, SECONDS = LARGE * LARGE_MIB };
-    struct many *many = filled_node((struct contents){ LARGE_MIB, SMALL_VALUE });
+    static const char *const options[] = { SLOW, "initial-cluster-version", "0.8", NULL };
+    struct many *many = filled_node((struct contents){ LARGE_MIB, SMALL_VALUE }, options);
     (void)many_add(many);
     many_wait(many, 2 * SECONDS * 1000);
     const struct machine *third = many_add(many);

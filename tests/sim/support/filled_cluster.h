@@ -8,12 +8,16 @@
 
 static const char RIGHT[] = "$5\r\nright\r\n";
 
-static inline struct several filled(uint64_t seed, uint32_t count)
+static inline struct several fill(struct several nodes)
 {
-    struct several nodes = several_new(seed, count);
     CHECK(begins(ASK(nodes.leader, "MSET", "k", "right", "{k}other", "right"), "+OK"));
     wait_ms(&nodes, 2000);
     return nodes;
+}
+
+static inline struct several filled(uint64_t seed, uint32_t count)
+{
+    return fill(several_new(seed, count));
 }
 
 static inline void end_all_right(const struct several *nodes)

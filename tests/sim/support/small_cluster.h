@@ -21,7 +21,7 @@ struct several {
     uint32_t partition;
     char partition_text[12];
     struct machine *leader, *first;
-    struct machine *second;   /* of three or four; of two, `first` is a learner */
+    struct machine *second;   /* of three or four */
     struct machine *outsider; /* of four: it holds no replica */
 };
 
@@ -95,6 +95,12 @@ static inline struct several several_new(uint64_t seed, uint32_t count)
     ASSERT(nodes.leader != NULL && nodes.first != NULL && (nodes.second != NULL) == (count > 2));
     ASSERT((nodes.outsider != NULL) == (count == SEVERAL_MAX));
     return nodes;
+}
+
+/* Two nodes at a cluster version at which `first` stays a learner. */
+static inline struct several voter_and_learner(uint64_t seed)
+{
+    return several_with(seed, 2, (const char *const[]){ "initial-cluster-version", "0.8", NULL });
 }
 
 static inline void several_free(const struct several *nodes)

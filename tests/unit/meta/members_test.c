@@ -8,6 +8,7 @@
 #include "meta/targets.h"
 
 #include "base/endian.h"
+#include "base/features.h"
 #include "base/prng.h"
 #include "cluster/raft/confchange.h"
 #include "test.h"
@@ -91,7 +92,8 @@ static const struct placement *placement_of(const struct members *members, uint3
 static struct raft_config target_of(const struct members *members, uint32_t group, uint32_t factor)
 {
     struct raft_config target;
-    members_target(members, placement_of(members, factor), group, &members->config, &target);
+    members_target(members, placement_of(members, factor), VERSION_NEWEST, group, &members->config,
+                   &target);
     return target;
 }
 
@@ -501,12 +503,28 @@ TEST(settings_change_together)
 
 /* ── targets ─────────────────────────────────────────────────────────────────────────────────── */
 
-TEST(one_voter_until_there_are_three)
+TEST(both_of_two_vote_unless_the_factor_is_one)
 {
     struct prng prng;
     prng_init(&prng, 6);
     struct members members = random_cluster(&prng, 2);
-    struct raft_config target = target_of(&members, 7, 3);
+    for (uint32_t factor = 1; factor <= RAFT_VOTERS_MAX; factor++) {
+        for (uint32_t i = 0; i < 2; i++) {
+            struct raft_config target = target_of(&members, i == 0 ? 7 : GROUP_META, factor);
+            CHECK(raft_config_is_valid(&target));
+            CHECK_EQ(target.members_count, 2);
+            CHECK_EQ(voters_of(&target), factor == 1 ? 1 : 2);
+        }
+    }
+}
+
+TEST(one_of_two_votes_below_version_0_9)
+{
+    struct prng prng;
+    prng_init(&prng, 6);
+    struct members members = random_cluster(&prng, 2);
+    struct raft_config target;
+    members_target(&members, placement_of(&members, 3), VERSION_0_8, 7, &members.config, &target);
     CHECK(raft_config_is_valid(&target));
     CHECK_EQ(target.members_count, 2);
     CHECK_EQ(voters_of(&target), 1);
@@ -517,7 +535,7 @@ TEST(one_voter_until_there_are_three)
     struct raft_config second = { 0 };
     CHECK(raft_config_add(&second, members.items[1].number, members.items[1].incarnation,
                           RAFT_VOTER));
-    members_target(&members, placement_of(&members, 3), 7, &second, &second);
+    members_target(&members, placement_of(&members, 3), VERSION_0_8, 7, &second, &second);
     CHECK_EQ(voters_of(&second), 1);
     CHECK(raft_config_is_voter(&second, members.items[1].number));
 }

@@ -471,4 +471,48 @@ TEST(the_most_useful_voter_stays_for_a_node_without_room)
     }
 }
 
+/* A letter a node.  The only voter: s stays, g goes.  Those who are to vote: y may be a second, r
+ * has caught up only here, c copies, d is dead, f has no room.  Returns the letters of the voters
+ * after the next step. */
+static const char *seconded(const char *letters, char out[MIGRATION_NODES_MAX])
+{
+    struct migration migration = { .leader = 1, .prefers_two = true };
+    for (const char *at = letters; *at != '\0'; at++, migration.count++) {
+        migration.nodes[migration.count] = (struct migration_node){
+            .node = migration.count + 1,
+            .holds = *at != 'f',
+            .votes = at == letters,
+            .should_hold = *at != 'g',
+            .should_vote = *at != 'g',
+            .is_alive = *at != 'd',
+            .is_ready = strchr("sgyr", *at) != NULL,
+            .lacks_room = *at == 'f',
+            .may_be_second = *at == 'y',
+        };
+    }
+    struct migration_step step;
+    (void)migration_narrow(&migration);
+    migration_next(&migration, &(struct migration_budget){ .bytes = 0 }, &step);
+    char *to = out;
+    for (uint32_t i = 0; i < step.count; i++) {
+        *to = letters[step.next[i].node - 1];
+        to += step.action == MIGRATION_CHANGE ? step.next[i].votes : i == 0;
+    }
+    *to = '\0';
+    return out;
+}
+
+TEST(a_second_voter_has_to_be_fit_and_waits_for_no_third)
+{
+    static const char *const cases[][2] = {
+        { "sy", "sy" },  { "sr", "s" },   { "sc", "s" },     { "sd", "s" },   { "syc", "sy" },
+        { "syd", "sy" }, { "syf", "sy" }, { "srd", "s" },    { "srf", "s" },  { "srr", "srr" },
+        { "gyr", "g" },  { "gyy", "yy" }, { "syyd", "syy" }, { "gyyd", "g" }, { "gr", "r" },
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        char voters[MIGRATION_NODES_MAX];
+        CHECK(strcmp(seconded(cases[i][0], voters), cases[i][1]) == 0);
+    }
+}
+
 TEST_MAIN
