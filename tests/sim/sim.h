@@ -145,6 +145,10 @@ void sim_plan_for_points(struct sim_plan *plan);
 void sim_plan_groups(struct sim_plan *plan, uint64_t seed);
 /* One group on five nodes, which splits when its data has grown. */
 void sim_plan_demand(struct sim_plan *plan, uint64_t seed);
+/* Two nodes, which either grow, or lose a disk now and then. */
+void sim_plan_two(struct sim_plan *plan, uint64_t seed);
+/* The operator has something to do: members come and go, or disks are replaced. */
+bool sim_plan_has_changes(const struct sim_plan *plan);
 /* From beginning to end. */
 bool sim_plan_is_one_group(const struct sim_plan *plan);
 void sim_plan_print(const struct sim_plan *plan, struct buffer *out);

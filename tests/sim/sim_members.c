@@ -12,7 +12,8 @@
  *   FORGET    a working node is removed, as if it were taken for dead: it is told nothing and runs
  *             on as a stranger.  The command refuses it, so it is rare
  *   REPLACE   a machine never comes back; another joins; then the old one is forgotten
- *   WIPE      a machine comes back with an empty disk under its old id, and takes its own place
+ *   WIPE      a machine comes back with an empty disk under its old id, and takes its own place.
+ *             Of two nodes the other one first needs CLUSTER RECOVER
  *
  * Who was forgotten may be started again at any time (sim_fault.c crashes and restarts it like any
  * other), and must not disturb.
@@ -21,6 +22,7 @@
 #include "cluster/raft/confchange.h"
 #include "control/leaders/leadership.h"
 #include "invariants/checks.h"
+#include "io/io.h"
 #include "replication/replica.h"
 #include "sim.h"
 
@@ -28,7 +30,7 @@
 
 static const uint64_t LOOK_EVERY_NS = UINT64_C(200000000);
 
-enum { MEMBERS_MIN = 3 }; /* CLUSTER FORGET says no with three, and with fewer one votes alone */
+enum { MEMBERS_MIN = 3 }; /* CLUSTER FORGET says no with three */
 
 /* ── what there is ───────────────────────────────────────────────────────────────────────────── */
 
@@ -233,10 +235,17 @@ static bool replace(struct sim *sim)
     return true;
 }
 
+/* Two nodes promise to keep each write on both disks. */
+static bool have_both_disks(const struct sim *sim)
+{
+    return sim->machines[0].node->cluster.meta.cluster_version >= VERSION_0_9 &&
+           sim->machines[1].node->cluster.meta.cluster_version >= VERSION_0_9;
+}
+
 static bool wipe(struct sim *sim)
 {
     struct sim_machine *machine = all_have_joined(sim) ? victim_draw(sim) : NULL;
-    if (machine == NULL) {
+    if (machine == NULL || (sim->plan.nodes == 2 && !have_both_disks(sim))) {
         return false;
     }
     sim_say(sim, "%s loses its disk", sim_node_name(machine->machine));
@@ -326,6 +335,27 @@ static void ask_to_drain(struct sim_machine *coordinator, const struct sim_machi
     buffer_free(&error);
 }
 
+/* CLUSTER RECOVER at the other of two nodes, again and again: it may crash halfway. */
+static void ask_to_recover(struct sim *sim, const struct sim_machine *lost)
+{
+    struct sim_machine *survivor = &sim->machines[1 - lost->number];
+    struct cluster *cluster = &survivor->node->cluster;
+    if (!serves(survivor) || !host_control.is_recovered(cluster)) {
+        return;
+    }
+    struct node_set named = { 0 };
+    struct buffer error = { 0 };
+    if (is_listed(survivor, lost)) {
+        const struct member *member = members_find(&cluster->members, number_of(lost));
+        node_set_add(&named, (uint32_t)(member - cluster->members.items));
+    }
+    if (host_control.recover(cluster, &named, &error)) {
+        sim_say(sim, "%s: CLUSTER RECOVER", sim_node_name(survivor->machine));
+        io_wake(survivor->io);
+    }
+    buffer_free(&error);
+}
+
 /* CONFIG SET CLUSTER down-replace-after, until it is so. */
 static void set_down_replace(struct sim *sim)
 {
@@ -411,6 +441,9 @@ void sim_members_step(struct sim *sim)
     sim->operator_ns = sim_now(sim) + LOOK_EVERY_NS;
     set_down_replace(sim);
     struct sim_machine *machine = leaving(sim);
+    if (machine != NULL && sim->plan.nodes == 2) {
+        ask_to_recover(sim, machine);
+    }
     struct sim_machine *coordinator = machine != NULL ? coordinator_of(sim) : NULL;
     if (coordinator == NULL) {
         return;
@@ -470,7 +503,7 @@ uint32_t sim_members_spare(const struct sim *sim)
     }
     uint32_t voters = sim->plan.replication < members ? sim->plan.replication : members;
     uint32_t spare = voters == 0 ? 0 : (voters - 1) / 2; /* 0: all of them are down right now */
-    bool may_change = sim->plan.members_max > sim->plan.nodes || sim->plan.weights[FAULT_BACK] > 0;
+    bool may_change = sim_plan_has_changes(&sim->plan) || sim->plan.weights[FAULT_BACK] > 0;
     if (may_change && (count_of(sim, STANDING_LEAVING) > 0 || !sim_members_are_whole(sim))) {
         return 0; /* somebody who left has not been replaced everywhere */
     }

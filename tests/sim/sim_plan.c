@@ -239,6 +239,29 @@ void sim_plan_demand(struct sim_plan *plan, uint64_t seed)
     plan->weights[FAULT_REGROUP] /= 4;
 }
 
+void sim_plan_two(struct sim_plan *plan, uint64_t seed)
+{
+    struct prng prng;
+    prng_init(&prng, seed ^ UINT64_C(0x74776f));
+    bool grows = prng_chance(&prng, 1, 3);
+    plan->nodes = 2;
+    plan->replication = grows ? 3 : between(&prng, 2, 3);
+    plan->members_max = grows ? 3 : 2;
+    /* Two nodes do not outlive files that go bad or back without an operator. */
+    plan->bad_disk = UINT32_MAX;
+    plan->machine.read_error_ppm = 0;
+    plan->weights[FAULT_ROT] = plan->weights[FAULT_BACK] = 0;
+    lose_nobody(plan);
+    plan->weights[FAULT_DRAIN] = 0;
+    plan->weights[FAULT_JOIN] = grows ? between(&prng, 1, 6) : 0;
+    plan->weights[FAULT_WIPE] = grows ? 0 : between(&prng, 4, 12);
+}
+
+bool sim_plan_has_changes(const struct sim_plan *plan)
+{
+    return plan->members_max > plan->nodes || plan->weights[FAULT_WIPE] > 0;
+}
+
 bool sim_plan_is_one_group(const struct sim_plan *plan)
 {
     return plan->groups == 1 && !plan->begins_at_0_2 && plan->weights[FAULT_REGROUP] == 0;
