@@ -241,6 +241,9 @@ enum {
     SCRUB_PIECE_BYTES = 128 << 10,    /* of a file, read and checked at a time */
     SCRUB_FETCH_MS = 10000,        /* peers are waited for before a damaged file is replaced ... */
     SCRUB_FETCH_KEYS_PER_MS = 100, /* ... and longer for many keys */
+    FILE_WATCH_MS = 1000,          /* between two looks at the data directory */
+    FILE_WATCH_FEW_FILES = 64,     /* so many files are all looked at each time ... */
+    FILE_WATCH_TURNS = 5,          /* ... and of more, each once in so many looks */
 
     /* Sessions: exactly-once results of one partition (storage/sessions/sessions.h). */
     SESSIONS_MAX = 1024,               /* nodes */

@@ -241,13 +241,32 @@ uint32_t io_connections_limit(struct io *io, uint32_t wanted)
     return io->backend->connections_limit(io, wanted);
 }
 
+void io_bar_paths(struct io *io, bool is_on)
+{
+    while (io->inner != NULL) {
+        io = io->inner;
+    }
+    io->bars_paths = is_on;
+}
+
+static bool is_barred(const struct io *io, const struct io_file_op *op)
+{
+    enum io_file_kind kind = op->kind;
+    return io->bars_paths && (op->flags & IO_FILE_UNBARRED) == 0 &&
+           (kind == IO_FILE_OPEN || kind == IO_FILE_RENAME || kind == IO_FILE_UNLINK ||
+            kind == IO_FILE_MKDIR || kind == IO_FILE_SYNC_DIR || kind == IO_FILE_LIST ||
+            kind == IO_FILE_FREE_SPACE);
+}
+
 int64_t io_file_run(struct io *io, struct io_file_op *op)
 {
+    op->is_barred = is_barred(io, op);
     return io->backend->file_run(io, op);
 }
 
 void io_file_submit(struct io *io, struct io_file_op *op)
 {
+    op->is_barred = is_barred(io, op);
     io->backend->file_submit(io, op);
 }
 

@@ -217,9 +217,12 @@ enum io_file_kind {
     IO_FILE_LIST, /* path -> `list` becomes the names, sorted, each NUL-terminated; result: count */
     IO_FILE_LOCK, /* file: exclusive advisory lock, not waiting; -EWOULDBLOCK when held elsewhere */
     IO_FILE_FREE_SPACE, /* path -> result: bytes a normal user may still write there */
-    IO_MEMORY_RELEASE,  /* gives memory that the process does not use back to the machine: no file,
+    /* path, file: the directory, held open, or -1; data, size: an array of struct io_inspected ->
+     * result: enum io_place (io_inspection.h) */
+    IO_FILE_INSPECT,
+    IO_MEMORY_RELEASE, /* gives memory that the process does not use back to the machine: no file,
                            but as slow as one */
-    IO_CALL,            /* It runs call(owner), for files outside the data directory. */
+    IO_CALL,           /* It runs call(owner), for files outside the data directory. */
 };
 
 enum io_file_flags {
@@ -240,6 +243,10 @@ enum io_file_flags {
     IO_FILE_AWAITED = 1 << 9,
     /* An idle loop may do this WRITE with THEN_SYNC itself, while the disk is quick. */
     IO_FILE_IN_PLACE = 1 << 10,
+    /* OPEN: the path is a directory, which is only to be locked or inspected. */
+    IO_FILE_DIRECTORY = 1 << 11,
+    /* The operation runs despite io_bar_paths. */
+    IO_FILE_UNBARRED = 1 << 12,
 };
 enum { IO_UNCACHED_ALIGN_BYTES = 4096 }; /* of data, size and offset of such a READ */
 
@@ -259,6 +266,7 @@ struct io_file_op {
     void *owner;             /* comes back in the event */
     int64_t result;          /* set when it has ended: >= 0, or -errno */
     struct io_file_op *next; /* the backend's */
+    bool is_barred;          /* the io's: see io_bar_paths */
 };
 
 /* Runs it now, on this thread.  For start, recovery and offline tools.  Returns op->result. */
@@ -267,6 +275,8 @@ int64_t io_file_run(struct io *io, struct io_file_op *op);
  * run in any order and at the same time: submit the second after the first has ended where order
  * matters. */
 void io_file_submit(struct io *io, struct io_file_op *op);
+/* While this is on, new operations on a path fail with -ENOMEDIUM.  Open files stay usable. */
+void io_bar_paths(struct io *io, bool is_on);
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 

@@ -78,6 +78,8 @@ struct io_backend {
 struct io {
     const struct io_backend *backend;
     struct io *inner; /* that it stands in front of; NULL: it is a machine */
+    /* See io_bar_paths.  Only a machine's own is set. */
+    _Atomic(bool) bars_paths;
 };
 
 /* The io with this backend, among `io` and those behind it; NULL: there is none. */

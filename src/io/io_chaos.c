@@ -368,6 +368,7 @@ static bool needs_space(const struct io_file_op *op)
     case IO_FILE_LIST:
     case IO_FILE_LOCK:
     case IO_FILE_FREE_SPACE:
+    case IO_FILE_INSPECT:
     case IO_MEMORY_RELEASE:
     case IO_CALL:
         return false;
@@ -754,7 +755,7 @@ static const struct io_backend chaos_backend = {
 struct io *io_chaos_new(struct io *inner)
 {
     struct chaos_io *chaos = mem_zalloc(sizeof(*chaos));
-    chaos->io = (struct io){ &chaos_backend, inner };
+    chaos->io = (struct io){ .backend = &chaos_backend, .inner = inner };
     faults_init(&chaos->faults, io_random(inner));
     faults_step(&chaos->faults, io_clock_ns(inner));
     return &chaos->io;

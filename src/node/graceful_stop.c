@@ -216,9 +216,9 @@ static bool may_be_needed(struct node *node, uint64_t waited_ms)
 
 /* Connections are closed only after leadership is handed over, so that Sentinel clients hear of the
  * new master. */
-bool stop_is_complete(struct node *node)
+static bool has_answered(struct node *node)
 {
-    if ((node->stop.waits_snapshot && node->snapshots.is_running) ||
+    if ((node->stop.waits_snapshot && node->snapshots.is_running && !lost_files_hold_log(node)) ||
         node->stop.stage == STOP_JOBS || node->stop.stage == STOP_TRANSACTIONS) {
         return false;
     }
@@ -247,4 +247,14 @@ bool stop_is_complete(struct node *node)
         log_event(node->log, LOG_WARN, "stop_unanswered", LOG_U64("clients", writers));
     }
     return true;
+}
+
+/* The files come last, so that they are looked at after the last write. */
+bool stop_is_complete(struct node *node)
+{
+    if (!node->lost_files.is_stopping && !has_answered(node)) {
+        return false;
+    }
+    node->stop.look_ns = 0;
+    return lost_files_let_stop(node);
 }

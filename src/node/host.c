@@ -147,7 +147,8 @@ static void facts_of_log(const struct node *node, struct host_facts *out)
     out->aof_syncs = stats.syncs;
     out->aof_sync_last_us = stats.sync_last_us;
     out->aof_sync_max_us = stats.sync_max_us;
-    out->disk_full = aof_is_full(node->shard.aof) || tier_refuses_writes(node->shard.tier);
+    out->disk_full = aof_is_full(node->shard.aof) || tier_refuses_writes(node->shard.tier) ||
+                     node->shard.files != FILES_KEPT;
     out->disk_stalled = node->cluster.disk.state == DISK_STALLED;
     out->faults = node->host.faults != NULL ? faults_active(node->host.faults) : 0;
 }

@@ -409,7 +409,7 @@ static int live(struct node *node, struct config *config, struct io *io, struct 
         _exit(EXIT_FAILURE); /* the disk failed: nothing may be written after that */
     }
     node_deinit(node);
-    return status;
+    return node->lost_files.has_failed ? -EIO : status;
 }
 
 static struct io *machine_open(void)

@@ -147,6 +147,20 @@ static void await_events(struct node *node, bool is_lingering)
     io_wait(node->io, deadline_ns);
 }
 
+static void files_step(struct node *node, uint64_t now_ns)
+{
+    lost_files_step(node);
+    scrub_step(&node->scrub, now_ns);
+    if (may_snapshot(node)) {
+        snapshots_step(&node->snapshots);
+    }
+}
+
+static bool holds_log(const struct node *node)
+{
+    return meta_file_holds_log(&node->cluster.meta_file) || lost_files_hold_log(node);
+}
+
 int node_run_once(struct node *node)
 {
     struct shard *shard = &node->shard;
@@ -184,13 +198,10 @@ int node_run_once(struct node *node)
         server_wake_all(node->server);
     }
     evict(node, now_ns); /* after the tier has counted what the last evictions have freed */
-    scrub_step(&node->scrub, now_ns);
-    if (may_snapshot(node)) {
-        snapshots_step(&node->snapshots);
-    }
+    files_step(node, now_ns);
     verify_step(node->cluster.verify);
     node->cluster.role->flush(&node->cluster);
-    bool is_held = meta_file_holds_log(&node->cluster.meta_file);
+    bool is_held = holds_log(node);
     bool is_lingering = !is_held && must_linger(node, events);
     if (!is_held && !is_lingering) {
         aof_note_held(shard->aof, node->meter.held_ns);
@@ -243,6 +254,7 @@ static uint32_t handle_events(struct node *node)
         count++;
         if (UNLIKELY(event.kind == IO_EVENT_FILE) &&
             (scrub_take_event(&node->scrub, &event) ||
+             file_watch_take_event(&node->lost_files.watch, &event) ||
              free_space_take_event(&node->free_space, &event) ||
              meta_file_take_event(&node->cluster, &event))) {
             continue;
@@ -295,12 +307,13 @@ static uint64_t next_deadline_ns(const struct node *node)
                     relief_has_work(&node->relief) || tier_has_work(node->shard.tier) ||
                     (may_snapshot(node) && snapshots_has_work(&node->snapshots)) ||
                     verify_has_work(node->cluster.verify) ||
+                    file_watch_has_work(&node->lost_files.watch) ||
                     indexes_have_work(node->shard.keyspace.indexes);
     if (has_work) {
         return 0;
     }
     uint64_t deadline_ns = node->next_tick_ns;
-    if (!meta_file_holds_log(&node->cluster.meta_file)) {
+    if (!holds_log(node)) {
         deadline_ns = min_u64(deadline_ns, aof_deadline_ns(node->shard.aof));
     }
     deadline_ns = min_u64(deadline_ns, member_deadline_ns(&node->cluster));
@@ -597,6 +610,7 @@ static void housekeeping(struct node *node, uint64_t now_ns)
     node_tell_readiness(node);
     sentinel_tick(node);
     tend_files(node);
+    file_watch_tick(&node->lost_files.watch, now_ns);
 }
 
 /* ── the service manager ─────────────────────────────────────────────────────────────────────── */
@@ -659,12 +673,14 @@ static void drain_files(struct node *node)
     struct snapshot_writer *writer = node->snapshots.writer;
     while ((writer != NULL && snapshot_writer_is_busy(writer)) || relief_is_busy(&node->relief) ||
            scrub_is_busy(&node->scrub) || forks_is_busy(&node->cluster.forks) ||
-           node->tier.files.busy > 0 || node->free_space.is_measuring ||
-           data_dir_is_busy(node->cluster.data_dir) || node->file_job.state == FILE_JOB_RUNNING) {
+           file_watch_is_busy(&node->lost_files.watch) || node->tier.files.busy > 0 ||
+           node->free_space.is_measuring || data_dir_is_busy(node->cluster.data_dir) ||
+           node->file_job.state == FILE_JOB_RUNNING) {
         io_wait(node->io, io_clock_ns(node->io) + NS_PER_S);
         struct io_event event;
         while (io_next(node->io, &event)) {
             if (scrub_take_event(&node->scrub, &event) ||
+                file_watch_take_event(&node->lost_files.watch, &event) ||
                 free_space_take_event(&node->free_space, &event) ||
                 meta_file_take_event(&node->cluster, &event) ||
                 forks_take_event(&node->cluster, &event)) {
@@ -698,7 +714,7 @@ static bool close_log(struct node *node)
     uint64_t segment = aof_stats(node->shard.aof).segment_number;
     cluster->meta.aof_segment = segment != 0 ? segment : cluster->meta.aof_segment;
     return aof_close(node->shard.aof) == 0 && !was_failed && cluster->is_stopping &&
-           recovery_is_settled(cluster->consensus);
+           !node->lost_files.has_failed && recovery_is_settled(cluster->consensus);
 }
 
 void node_deinit(struct node *node)
@@ -711,6 +727,7 @@ void node_deinit(struct node *node)
     removal_free(&node->cluster);
     verify_free(node->cluster.verify);
     if (node->is_serving) {
+        file_watch_deinit(&node->lost_files.watch);
         scrub_deinit(&node->scrub);
         snapshots_deinit(&node->snapshots);
     }

@@ -23,6 +23,7 @@
 #include "node/container_limits.h"
 #include "node/free_space.h"
 #include "node/graceful_stop.h"
+#include "node/lost_files.h"
 #include "node/node_tls.h"
 #include "node/sentinel.h"
 #include "partition/disk_tier/tier.h"
@@ -73,6 +74,7 @@ struct node {
     struct sentinel sentinel;
     struct snapshots snapshots;
     struct scrub scrub;
+    struct lost_files lost_files;
     struct audit audit;
     struct acl *acl;              /* owned */
     struct buffer users_followed; /* the cluster's text that it was made of ... */

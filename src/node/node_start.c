@@ -470,6 +470,7 @@ int node_loaded(struct node *node, int status, struct recovery_result *result, c
                    node->cluster.meta.identity);
     scrub_init(&node->scrub, &node->snapshots, node->cluster.verify, node->cluster.data_dir,
                config->data_dir);
+    file_watch_init(&node->lost_files.watch, &node->scrub);
     node_tell_files(node);
     snapshots_members_written(&node->snapshots, node->cluster.meta_file.written.index);
     upgrade_start(&node->cluster);

@@ -220,7 +220,8 @@ void shard_compare_clock(struct shard *shard, uint64_t newest_ms)
  * disk keys expire as long as they may be deleted. */
 bool shard_may_tidy(const struct shard *shard, uint32_t partition)
 {
-    if (UNLIKELY(aof_is_full(shard->aof)) && aof_room_to_free(shard->aof, 0) != AOF_ROOM_READY) {
+    if (UNLIKELY(aof_is_full(shard->aof) || shard->files == FILES_DISPLACED) &&
+        aof_room_to_free(shard->aof, 0) != AOF_ROOM_READY) {
         return false;
     }
     if (UNLIKELY(shard->groups[partition].staged != NULL || shard->groups[partition].is_damaged)) {

@@ -63,6 +63,15 @@ struct clock_steps {
     int64_t last_ms, sum_ms;
 };
 
+/* Whether the node's files would bring its data back at the next start (node/lost_files.h). */
+enum files_state : uint8_t {
+    FILES_KEPT,
+    /* Files are lost, and cannot be replaced for now. */
+    FILES_UNSAVED,
+    /* The data directory is not in its place, or is another's. */
+    FILES_DISPLACED,
+};
+
 /* What only shard_apply.c uses. */
 struct shard_apply {
     struct shard_stage *stage;  /* owned scratch: PIPELINE_BATCH of them */
@@ -99,6 +108,7 @@ struct shard {
     struct answers answers;
     uint32_t damaged_count;  /* groups with is_damaged */
     uint32_t disputed_count; /* groups with disputed keys */
+    enum files_state files;
 
     struct list *locks; /* owned, by partition (key_locks.h); NULL until there is one */
     uint32_t locks_count;

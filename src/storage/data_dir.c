@@ -36,6 +36,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "io/io.h"
+#include "storage/data_dir_lock.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -45,7 +46,7 @@ enum {
     FORMAT_FIRST = 3,
     FORMAT_WITH_VERSION = 5,
     FORMAT_WITH_FAMILIES = 6,
-    HEAD_BYTES = 256,
+    HEAD_BYTES = DATA_DIR_HEAD_BYTES,
     HEAD_CRC_AT = HEAD_BYTES - 4,
     COPY_BYTES_MAX =
         HEAD_BYTES + DATA_DIR_MEMBERS_BYTES_MAX + FAMILIES_TEXT_BYTES_MAX + USERS_STORED_BYTES_MAX,
@@ -111,7 +112,7 @@ struct writer {
 struct data_dir {
     struct io *io;
     char path[PATH_BYTES_MAX];
-    int lock; /* file; -1: read-only without a lock file */
+    struct dir_lock lock;
     bool read_only;
     bool is_copied;
     /* The last data_dir_write got as far as renaming a file. */
@@ -125,7 +126,6 @@ struct data_dir {
 
 static int64_t dir_look(struct data_dir *dir);
 static int dir_make(struct io *io, const char *path);
-static int64_t lock_take(struct data_dir *dir);
 static int copy_read(struct data_dir *dir, unsigned i);
 static enum data_dir_result judge(struct data_dir *dir, struct data_dir_meta *meta, char *detail,
                                   size_t detail_size);
@@ -162,7 +162,7 @@ static enum data_dir_result open_steps(struct data_dir *dir, struct data_dir_met
     if (result < 0) {
         return open_error(detail, detail_size, "the directory", result);
     }
-    result = lock_take(dir);
+    result = dir_lock_take(&dir->lock, dir->io);
     if (result == -EWOULDBLOCK) {
         (void)snprintf(detail, detail_size, "another process is using it");
         return DATA_DIR_LOCKED;
@@ -192,9 +192,9 @@ enum data_dir_result data_dir_open(struct io *io, const char *path, bool read_on
     }
     struct data_dir *dir = mem_zalloc(sizeof(*dir));
     dir->io = io;
-    dir->lock = -1;
     dir->read_only = read_only;
     memcpy(dir->path, path, size + 1);
+    dir_lock_init(&dir->lock, dir->path, read_only);
     enum data_dir_result result = open_steps(dir, meta, detail, detail_size);
     if (result != DATA_DIR_NEW && result != DATA_DIR_EXISTING) {
         data_dir_close(dir);
@@ -265,9 +265,7 @@ uint8_t data_dir_cluster_version(const struct data_dir *dir)
 void data_dir_close(struct data_dir *dir)
 {
     if (dir != NULL) {
-        if (dir->lock >= 0) {
-            (void)run(dir, (struct io_file_op){ .kind = IO_FILE_CLOSE, .file = dir->lock });
-        }
+        dir_lock_release(&dir->lock, dir->io);
         ASSERT(!data_dir_is_busy(dir));
         buffer_free(&dir->users);
         mem_free(dir);
@@ -322,21 +320,9 @@ static int dir_make(struct io *io, const char *path)
     return 0;
 }
 
-static int64_t lock_take(struct data_dir *dir)
+struct dir_lock *data_dir_lock(struct data_dir *dir)
 {
-    char path[PATH_BYTES_MAX + NAME_BYTES_MAX];
-    uint32_t flags = dir->read_only ? IO_FILE_RDONLY : IO_FILE_RDWR | IO_FILE_CREATE;
-    int64_t file = run(dir, (struct io_file_op){
-                                .kind = IO_FILE_OPEN,
-                                .path = path_of(dir, path, "lock"),
-                                .flags = flags,
-                            });
-    if (file < 0) {
-        bool never_used = dir->read_only && file == -ENOENT;
-        return never_used ? 0 : file;
-    }
-    dir->lock = (int)file;
-    return run(dir, (struct io_file_op){ .kind = IO_FILE_LOCK, .file = dir->lock });
+    return &dir->lock;
 }
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
@@ -377,14 +363,23 @@ static bool cluster_decode(struct data_dir_meta *meta, const char *from, uint64_
     return true;
 }
 
+bool data_dir_head_read(const char from[DATA_DIR_HEAD_BYTES], struct data_dir_head *out)
+{
+    *out = (struct data_dir_head){ .identity = load_u64(from + 24),
+                                   .generation = load_u64(from + 16),
+                                   .size = load_u32(from + 12) };
+    return load_u64(from) == COPY_MAGIC &&
+           load_u32(from + HEAD_CRC_AT) == crc32c(0, from, HEAD_CRC_AT);
+}
+
 static struct copy copy_decode(const char *from, int64_t size)
 {
     struct copy copy = { .check = COPY_BAD };
-    if (size < HEAD_BYTES || load_u64(from) != COPY_MAGIC ||
-        load_u32(from + HEAD_CRC_AT) != crc32c(0, from, HEAD_CRC_AT)) {
+    struct data_dir_head head;
+    if (size < HEAD_BYTES || !data_dir_head_read(from, &head)) {
         return copy;
     }
-    copy.generation = load_u64(from + 16);
+    copy.generation = head.generation;
     uint32_t format = load_u32(from + 8);
     uint8_t version = format >= FORMAT_WITH_VERSION ? (uint8_t)from[216] : VERSION_0_2;
     if (format < FORMAT_FIRST || format > version_format(VERSION_NEWEST, KIND_DIRECTORY) ||
@@ -425,7 +420,7 @@ static uint64_t birth_of(struct data_dir *dir, int64_t file)
 
 uint64_t data_dir_birth(struct data_dir *dir)
 {
-    return birth_of(dir, dir->lock);
+    return birth_of(dir, dir->lock.file);
 }
 
 /* < 0 only for what is not about this copy (no descriptors left, no permission). */

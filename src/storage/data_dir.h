@@ -22,12 +22,14 @@
 #include <stddef.h>
 #include <stdint.h>
 
+struct dir_lock;
 struct io;
 struct io_event;
 
 enum {
     DATA_DIR_ID_MAX = 64,
     DATA_DIR_COPIES = 2,
+    DATA_DIR_HEAD_BYTES = 256,
     DATA_DIR_BOOT_MAX = 40,
     DATA_DIR_MEMBERS_BYTES_MAX = 100 << 10,
 };
@@ -118,6 +120,14 @@ void data_dir_close(struct data_dir *dir);
 
 /* For who reads the copies again while the directory is in use; i < DATA_DIR_COPIES. */
 const char *data_dir_copy_name(unsigned i);
+/* The lock (data_dir_lock.h), for who renews it.  It stays the directory's. */
+struct dir_lock *data_dir_lock(struct data_dir *dir);
+struct data_dir_head {
+    uint64_t identity, generation;
+    uint32_t size; /* of the whole copy */
+};
+/* False: these are not the first bytes of a copy. */
+bool data_dir_head_read(const char from[DATA_DIR_HEAD_BYTES], struct data_dir_head *out);
 /* Whether the bytes begin a copy that says it is longer. */
 bool data_dir_copy_is_partial(struct slice bytes);
 /* False: these are not the bytes of a copy. */

@@ -6,6 +6,7 @@
 #include "base/buffer.h"
 #include "base/text.h"
 #include "io/io.h"
+#include "storage/data_dir_lock.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -75,20 +76,11 @@ static int64_t move(struct io *io, const char *dir, const char *name)
 
 int data_aside(struct io *io, const char *dir, const char *name)
 {
-    char path[PATH_BYTES];
-    (void)snprintf(path, sizeof(path), "%s/lock", dir);
-    struct io_file_op op = { .kind = IO_FILE_OPEN,
-                             .path = path,
-                             .flags = IO_FILE_RDWR | IO_FILE_CREATE };
-    int64_t file = io_file_run(io, &op);
-    if (file < 0) {
-        return (int)file;
-    }
-    op = (struct io_file_op){ .kind = IO_FILE_LOCK, .file = (int)file };
-    int64_t result = io_file_run(io, &op);
+    struct dir_lock lock;
+    dir_lock_init(&lock, dir, /* is_read_only= */ false);
+    int64_t result = dir_lock_take(&lock, io);
     result = result < 0 ? result : move(io, dir, name);
-    op = (struct io_file_op){ .kind = IO_FILE_CLOSE, .file = (int)file };
-    (void)io_file_run(io, &op);
+    dir_lock_release(&lock, io);
     return (int)result;
 }
 

@@ -237,6 +237,10 @@ bool sim_disk_decay(struct sim_node *node, const char *path, uint64_t offset, st
 bool sim_disk_cut(struct sim_node *node, const char *path, uint64_t size);
 /* Removes the file, durably.  False when there is no such file. */
 bool sim_disk_remove(struct sim_node *node, const char *path);
+/* These make, rename and remove a directory in the root, durably and with all its files. */
+void sim_disk_make_dir(struct sim_node *node, const char *path);
+void sim_disk_move_dir(struct sim_node *node, const char *path, const char *path_to);
+void sim_disk_remove_dir(struct sim_node *node, const char *path);
 /* Flips one bit in cache and platter.  False when the file has no such bit. */
 bool sim_disk_flip(struct sim_node *node, const char *path, uint64_t bit);
 /* Sorted, NUL-terminated names of all files (not directories) below `dir`, relative to it. */

@@ -105,7 +105,8 @@ static void done_push(struct sim_io *io, struct io_file_op *op)
 static uint64_t op_delay_draw(struct sim_io *io, const struct io_file_op *op)
 {
     const struct sim_options *options = &io->world->options;
-    if (op->kind == IO_FILE_FREE_SPACE && (op->flags & IO_FILE_BULK) != 0) {
+    if (op->kind == IO_FILE_INSPECT ||
+        (op->kind == IO_FILE_FREE_SPACE && (op->flags & IO_FILE_BULK) != 0)) {
         /* Nodes ask this periodically, which is not to shift the luck of their other operations. */
         return options->disk_min_ns;
     }
@@ -201,7 +202,8 @@ static void file_maybe_execute(struct sim_io *io, const struct io_file_op *op, u
 {
     struct prng *prng = &io->node->disk.prng;
     uint64_t luck = prng_below(prng, 3);
-    bool only_reads = op->kind == IO_FILE_READ || op->kind == IO_FILE_LIST;
+    bool only_reads =
+        op->kind == IO_FILE_READ || op->kind == IO_FILE_LIST || op->kind == IO_FILE_INSPECT;
     if (luck == 0 || only_reads) {
         return;
     }
@@ -253,6 +255,9 @@ void sim_disk_power_loss(struct sim_node *node)
 static int64_t file_execute(struct sim_io *io, const struct io_file_op *op, uint64_t sequence)
 {
     int64_t result = 0;
+    if (op->is_barred) {
+        return -ENOMEDIUM;
+    }
     switch (op->kind) {
     case IO_FILE_OPEN:
         return file_open(io, op);
@@ -291,6 +296,8 @@ static int64_t file_execute(struct sim_io *io, const struct io_file_op *op, uint
         return file_lock(io, op->file);
     case IO_FILE_FREE_SPACE:
         return free_space(io);
+    case IO_FILE_INSPECT:
+        return sim_file_inspect(io, op);
     case IO_MEMORY_RELEASE:
         return 0; /* it is everybody's */
     case IO_CALL:
@@ -313,6 +320,12 @@ static struct sim_handle *handle_find(struct sim_io *io, int file)
     }
     struct sim_handle *handle = &io->handles[file - FILE_FIRST];
     return handle->inode != NULL ? handle : NULL;
+}
+
+struct sim_inode *sim_file_inode(struct sim_io *io, int file)
+{
+    const struct sim_handle *handle = handle_find(io, file);
+    return handle != NULL ? handle->inode : NULL;
 }
 
 static int handle_new(struct sim_io *io, struct sim_inode *inode, bool is_writable)
@@ -348,8 +361,8 @@ static int64_t file_open(struct sim_io *io, const struct io_file_op *op)
     if (inode != NULL && creates && (op->flags & IO_FILE_EXCLUSIVE) != 0) {
         return -EEXIST;
     }
-    if (inode != NULL && inode->is_dir) {
-        return -EISDIR;
+    if (inode != NULL && inode->is_dir != ((op->flags & IO_FILE_DIRECTORY) != 0)) {
+        return inode->is_dir ? -EISDIR : -ENOTDIR;
     }
     if (inode == NULL) {
         if (!creates || !sim_names_has_parent(&disk->cache, path)) {

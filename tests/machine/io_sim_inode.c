@@ -115,6 +115,7 @@ void sim_inode_write(struct sim_inode *inode, const char *data, uint64_t size, u
     if (size == 0) {
         return;
     }
+    inode->changes++;
     uint64_t sequence = ++inode->disk->sequence;
     sectors_dirty(inode, offset, size, sequence);
     if (offset + size > inode->cache.size) {
@@ -134,6 +135,7 @@ void sim_inode_truncate(struct sim_inode *inode, uint64_t size)
     if (size == inode->cache.size) {
         return;
     }
+    inode->changes++;
     uint64_t sequence = ++inode->disk->sequence;
     if (size < inode->cache.size) {
         sectors_dirty(inode, size, inode->cache.size - size, sequence);

@@ -126,8 +126,9 @@ struct sim_inode {
     struct sim_disk *disk;
     struct sim_inode *previous; /* in disk->inodes */
     struct sim_inode *next;
-    uint32_t refs;  /* names (cache, platter, pending changes) and open files */
-    uint64_t birth; /* of no other inode, on any disk */
+    uint32_t refs;    /* names (cache, platter, pending changes) and open files */
+    uint64_t birth;   /* of no other inode, on any disk */
+    uint64_t changes; /* writes and truncations so far; decay does not count */
     bool is_dir;
     int locked_by;         /* file number; -1: not locked */
     struct buffer cache;   /* what processes see */
@@ -365,6 +366,11 @@ void sim_inode_power_loss(struct sim_inode *inode, uint32_t keep_ppm, uint32_t g
 void sim_inode_platter(const struct sim_inode *inode, struct buffer *out);
 /* Over what was read from the cache: the platter's bytes of all sectors that are not dirty. */
 void sim_inode_read_clean(const struct sim_inode *inode, char *to, uint64_t size, uint64_t offset);
+
+/* Returns the inode of an open file, or NULL (io_sim_disk.c). */
+struct sim_inode *sim_file_inode(struct sim_io *io, int file);
+/* io_sim_inspect.c */
+int64_t sim_file_inspect(struct sim_io *io, const struct io_file_op *op);
 
 /* io_sim_dir.c */
 struct sim_inode *sim_names_find(const struct sim_names *names, const char *path);

@@ -119,10 +119,12 @@ void disk_watch_step(struct cluster *cluster, uint64_t late_ms)
     disk->busy_ms = busy_ms;
     uint64_t for_ms = max_u64(waited_ms(cluster), read_waited_ms(cluster, away_before_ms));
     enum disk_state before = disk->state;
-    if (for_ms >= stall_ms(cluster)) {
+    /* A node without its directory holds its log back itself. */
+    if (for_ms >= stall_ms(cluster) && cluster->shard->files != FILES_DISPLACED) {
         disk->state = DISK_STALLED;
         disk->well_ms = now_ms + WELL_STALLED_MS;
-    } else if (aof_is_full(cluster->shard->aof) || tier_refuses_writes(cluster->shard->tier)) {
+    } else if (aof_is_full(cluster->shard->aof) || tier_refuses_writes(cluster->shard->tier) ||
+               cluster->shard->files != FILES_KEPT) {
         disk->state = DISK_FULL;
         disk->well_ms = now_ms + WELL_FULL_MS;
     } else if (now_ms >= disk->well_ms) {

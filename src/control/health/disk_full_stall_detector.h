@@ -23,6 +23,7 @@ struct cluster;
 /* The health of a node's disk.  The values are part of the wire format in replica_alerts_wire.h. */
 enum disk_state {
     DISK_OK,
+    /* The node cannot store writes, for lack of room or because it has lost files. */
     DISK_FULL,
     /* A write or read has not completed for several election timeouts. */
     DISK_STALLED,

@@ -14,7 +14,8 @@ static void close_link(struct cluster *cluster, const struct peer_event *event)
 
 static void look_at_disk(struct cluster *cluster)
 {
-    cluster->disk.state = aof_is_full(cluster->shard->aof) ? DISK_FULL : DISK_OK;
+    bool refuses = aof_is_full(cluster->shard->aof) || cluster->shard->files != FILES_KEPT;
+    cluster->disk.state = refuses ? DISK_FULL : DISK_OK;
 }
 
 static void do_nothing(struct cluster *cluster)

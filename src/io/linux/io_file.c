@@ -13,6 +13,7 @@
 #include "base/assert.h"
 #include "base/buffer.h"
 #include "base/mem.h"
+#include "io/linux/io_inspect.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -57,7 +58,7 @@ static int64_t outcome(int returned)
 
 int64_t io_file_execute(struct io_file_op *op)
 {
-    op->result = file_dispatch(op);
+    op->result = op->is_barred ? -ENOMEDIUM : file_dispatch(op);
     return op->result;
 }
 
@@ -105,6 +106,8 @@ static int64_t file_dispatch(struct io_file_op *op)
         return outcome(flock(op->file, LOCK_EX | LOCK_NB));
     case IO_FILE_FREE_SPACE:
         return free_space(op->path);
+    case IO_FILE_INSPECT:
+        return io_inspect(op);
     case IO_MEMORY_RELEASE:
         mem_release();
         return 0;
@@ -136,6 +139,7 @@ static int64_t file_open(const struct io_file_op *op)
     flags |= (op->flags & IO_FILE_CREATE) != 0 ? O_CREAT : 0;
     flags |= (op->flags & IO_FILE_EXCLUSIVE) != 0 ? O_EXCL : 0;
     flags |= (op->flags & IO_FILE_TRUNC) != 0 ? O_TRUNC : 0;
+    flags |= (op->flags & IO_FILE_DIRECTORY) != 0 ? O_DIRECTORY : 0;
     int file = -1;
     do {
         file = open(op->path, flags, FILE_MODE);

@@ -610,7 +610,7 @@ struct io *io_threads_new(struct io *inner, uint32_t others, bool is_eager, stru
 {
     ASSERT(others > 0);
     struct io_threads *threads = mem_zalloc(sizeof(*threads));
-    threads->io = (struct io){ &threads_backend, inner };
+    threads->io = (struct io){ .backend = &threads_backend, .inner = inner };
     threads->log = log;
     threads->helpers = mem_zalloc(others * sizeof(*threads->helpers));
     threads->helpers_count = others;

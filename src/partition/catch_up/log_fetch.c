@@ -85,7 +85,7 @@ bool log_fetch_may_help(const struct catch_up *catch_up, const struct replica *r
 {
     return catch_up_is_on(catch_up) && replica->group != GROUP_META && replica->commit_index > 0 &&
            !replica->needs_copy && !aof_is_full(catch_up->shard->aof) &&
-           !tier_refuses_writes(catch_up->shard->tier);
+           !tier_refuses_writes(catch_up->shard->tier) && catch_up->shard->files != FILES_DISPLACED;
 }
 
 /* Returns true if the follower has memory for more fetched entries.  Entries stay in memory until

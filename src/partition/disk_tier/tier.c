@@ -315,6 +315,7 @@ static bool judge(struct tier *tier)
      * and the repair needs their log entries. */
     uint64_t savable = minus(unsaved, tier->counts.spoiled_bytes);
     tier->shard->consensus->takes_no_entries = savable > 9 * eighth && !is_log_full;
+    tier->shard->consensus->takes_no_entries |= tier->shard->files == FILES_DISPLACED;
     return has_held && !tier_holds_writes(tier);
 }
 

@@ -155,7 +155,7 @@ static bool file_next(struct scrub *scrub, struct file_check_file *out)
 static bool is_flaw(const struct scrub *scrub, enum file_check_verdict verdict)
 {
     const struct file_check_file *file = &scrub->file_check.file;
-    if (verdict == FILE_CHECK_GOOD) {
+    if (verdict == FILE_CHECK_GOOD || scrub_mend_has(&scrub->mend, file)) {
         return false;
     }
     if (file->kind == FILE_CHECK_LOG) {
@@ -190,8 +190,22 @@ static void file_end(struct scrub *scrub, enum file_check_verdict verdict)
         scrub->found++;
         log_event(scrub->mend.snapshots->log, LOG_ERROR, "file_damaged", LOG_STR("file", name),
                   LOG_U64("offset", file_check->offset), LOG_STR("detail", file_check->detail));
-        scrub_mend_add(&scrub->mend, &file_check->file, verdict == FILE_CHECK_MISSING);
+        scrub_mend_add(&scrub->mend, &file_check->file,
+                       verdict == FILE_CHECK_MISSING ? FLAW_MISSING : FLAW_DECAYED);
     }
+}
+
+void scrub_report_loss(struct scrub *scrub, const struct file_check_file *file, bool is_missing,
+                       const char *detail)
+{
+    char name[FILE_CHECK_NAME_BYTES];
+    file_check_name(file, name);
+    scrub->pass.found += scrub->stage != SCRUB_IDLE;
+    scrub->found++;
+    log_event(scrub->mend.snapshots->log, LOG_ERROR, "file_damaged", LOG_STR("file", name),
+              LOG_STR("detail", detail));
+    scrub_mend_add(&scrub->mend, file, is_missing ? FLAW_MISSING : FLAW_TAMPERED);
+    scrub->mend_is_due = true;
 }
 
 static void file_step(struct scrub *scrub, uint64_t now_ns)

@@ -100,6 +100,10 @@ bool scrub_take_event(struct scrub *scrub, const struct io_event *event);
 /* Returns true while a file operation of the scrub is in progress. */
 bool scrub_is_busy(const struct scrub *scrub);
 
+/* Reports a file that was found lost outside of a pass (file_watch.h), and has it repaired. */
+void scrub_report_loss(struct scrub *scrub, const struct file_check_file *file, bool is_missing,
+                       const char *detail);
+
 /* Requests a pass over all files that begins after now, and returns its number for
  * scrub_is_done. */
 uint64_t scrub_ask(struct scrub *scrub);

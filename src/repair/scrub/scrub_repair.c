@@ -18,11 +18,15 @@ enum {
     ATTEMPTS_AT_ONCE = 6,
     PAUSE_FIRST_MS = 1000,
     PAUSE_DOUBLINGS_MAX = 10,
+    /* The back-off stays short while writes are refused for a lost file. */
+    LOSS_DOUBLINGS_MAX = 3,
 };
 
 struct scrub_flaw {
     struct file_check_file file;
     bool is_missing;
+    /* True if the file was found missing or tampered with, and not merely decayed. */
+    bool is_lost;
     /* True if creating an empty replacement for the missing file has failed in this pass over the
      * damaged files. */
     bool is_unnamed;
@@ -33,10 +37,13 @@ struct scrub_flaw {
 
 enum need { NEED_NOTHING, NEED_TIME, NEED_META, NEED_NAME, NEED_ROUND, NEEDS };
 
-void scrub_mend_add(struct scrub_mend *mend, const struct file_check_file *file, bool is_missing)
+void scrub_mend_add(struct scrub_mend *mend, const struct file_check_file *file,
+                    enum scrub_flaw_kind kind)
 {
     mend->flaws = mem_realloc(mend->flaws, (mend->count + 1) * sizeof(*mend->flaws));
-    mend->flaws[mend->count++] = (struct scrub_flaw){ .file = *file, .is_missing = is_missing };
+    mend->flaws[mend->count++] = (struct scrub_flaw){ .file = *file,
+                                                      .is_missing = kind == FLAW_MISSING,
+                                                      .is_lost = kind != FLAW_DECAYED };
     if (file->kind == FILE_CHECK_META) {
         data_dir_copy_distrust(mend->data_dir, (unsigned)file->number);
     } else if (file->kind == FILE_CHECK_SNAPSHOT) {
@@ -59,6 +66,31 @@ bool scrub_mend_has(const struct scrub_mend *mend, const struct file_check_file 
         }
     }
     return false;
+}
+
+bool scrub_mend_has_loss(const struct scrub_mend *mend)
+{
+    for (uint32_t i = 0; i < mend->count; i++) {
+        const struct file_check_file *file = &mend->flaws[i].file;
+        const struct group *group = &mend->snapshots->shard->groups[file->group];
+        if (mend->flaws[i].is_lost &&
+            (file->kind != FILE_CHECK_SNAPSHOT || file->number == group->snapshot_index)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void scrub_mend_pause(struct scrub_mend *mend, bool is_paused)
+{
+    mend->is_paused = is_paused;
+    scrub_mend_hurry(mend);
+}
+
+void scrub_mend_finish(struct scrub_mend *mend)
+{
+    mend->is_finishing = true;
+    scrub_mend_hurry(mend);
 }
 
 void scrub_mend_hurry(struct scrub_mend *mend)
@@ -215,6 +247,9 @@ static const char *attempt(struct scrub_mend *mend, const bool needs[NEEDS])
     struct snapshots *snapshots = mend->snapshots;
     uint64_t now_ms = snapshots->shard->timer_ms;
     const char *obstacle = needs[NEED_ROUND] ? round_obstacle(snapshots->shard) : NULL;
+    if (mend->is_finishing) {
+        scrub_fetch_cancel(&mend->fetch);
+    }
     bool is_fetching = scrub_fetch_step(&mend->fetch, needs[NEED_ROUND] && obstacle == NULL);
     /* No obstacle is reported while the replicas are being compared, because the comparison may
      * remove it. */
@@ -228,7 +263,8 @@ static const char *attempt(struct scrub_mend *mend, const bool needs[NEEDS])
         }
         if (++mend->attempts >= ATTEMPTS_AT_ONCE) {
             uint32_t doublings = mend->attempts - ATTEMPTS_AT_ONCE;
-            doublings = doublings < PAUSE_DOUBLINGS_MAX ? doublings : PAUSE_DOUBLINGS_MAX;
+            uint32_t most = scrub_mend_has_loss(mend) ? LOSS_DOUBLINGS_MAX : PAUSE_DOUBLINGS_MAX;
+            doublings = doublings < most ? doublings : most;
             mend->retry_at_ms = now_ms + ((uint64_t)PAUSE_FIRST_MS << doublings);
         }
     }
@@ -244,6 +280,10 @@ void scrub_mend_step(struct scrub_mend *mend)
     bool needs[NEEDS] = { false };
     if (mend->is_naming && !mend->is_busy) {
         name_go_on(mend);
+    }
+    if (mend->is_paused) {
+        mend->obstacle = "the data directory is not in its place";
+        return;
     }
     for (uint32_t i = mend->count; i > 0 && !mend->is_busy; i--) {
         struct scrub_flaw *flaw = &mend->flaws[i - 1];

@@ -1,6 +1,6 @@
 /*
- * scrub_repair.h — replaces the damaged files that the scrub has found.  The identifiers call such
- * a repair `mend`.
+ * scrub_repair.h — replaces the damaged files that the scrub or the watch (file_watch.h) has found.
+ * The identifiers call such a repair `mend`.
  *
  * A cluster member first fetches the file's data from its peers (scrub_fetch_from_peers.h).  No
  * file is patched.  Instead the node does its usual work early, until it no longer needs the file:
@@ -28,6 +28,14 @@ struct data_dir;
 struct scrub_flaw;
 struct snapshots;
 
+enum scrub_flaw_kind {
+    /* Some bytes have gone bad on the disk. */
+    FLAW_DECAYED,
+    /* Somebody has truncated, overwritten or replaced the file. */
+    FLAW_TAMPERED,
+    FLAW_MISSING,
+};
+
 struct scrub_mend {
     /* The node's snapshot writer, not owned by this struct.  It also gives access to the store, the
      * I/O interface and the event log. */
@@ -44,6 +52,8 @@ struct scrub_mend {
     uint64_t retry_at_ms;
     /* The reason why the remaining repairs have to wait, or NULL if they can proceed. */
     const char *obstacle;
+    /* See scrub_mend_pause and scrub_mend_finish. */
+    bool is_paused, is_finishing;
     /* True if the meta files, which hold the node's identity and the member list, are to be written
      * again.  The event loop clears it when it starts that. */
     bool wants_meta;
@@ -59,8 +69,17 @@ struct scrub_mend {
     char path[FILE_CHECK_PATH_BYTES];
 };
 
-void scrub_mend_add(struct scrub_mend *mend, const struct file_check_file *file, bool is_missing);
+void scrub_mend_add(struct scrub_mend *mend, const struct file_check_file *file,
+                    enum scrub_flaw_kind kind);
 bool scrub_mend_has(const struct scrub_mend *mend, const struct file_check_file *file);
+/* Returns true if a file that is missing or was tampered with awaits repair.  A partition's older
+ * snapshot does not count, because a start does without it. */
+bool scrub_mend_has_loss(const struct scrub_mend *mend);
+/* Puts all repairs off while the data directory is not in its place. */
+void scrub_mend_pause(struct scrub_mend *mend, bool is_paused);
+/* Tells the repair that a stop waits for it.  From now on it does not wait for other nodes, which
+ * may be stopping too. */
+void scrub_mend_finish(struct scrub_mend *mend);
 /* Resets the back-off, so that postponed repairs are tried again at once. */
 void scrub_mend_hurry(struct scrub_mend *mend);
 /* Advances the repair of the damaged files.  Call it a few times a second, and after each of its

@@ -17,6 +17,12 @@ const char error_disk_full[] =
 const char error_unsaved[] =
     "MISCONF snapshots fail, so new values cannot leave memory: writes are refused until one "
     "succeeds; see the log (nothing was written)";
+const char error_files_unsaved[] =
+    "MISCONF files of the data directory are lost, and cannot be saved again: writes are refused "
+    "until they are; see the log (nothing was written)";
+const char error_files_displaced[] =
+    "MISCONF the data directory is gone, or is not this node's: writes are refused until it is "
+    "back; see the log (nothing was written)";
 const char error_client_gone[] = "ERR the client disconnected; the write was not carried out";
 const char error_out_of_memory[] = "OOM command not allowed when used memory > 'maxmemory'.";
 static const char error_at_max_data[] =
@@ -71,8 +77,21 @@ static const char *error_of_full(const struct budget *budget)
     return budget_used(budget) > budget->held.data_bytes ? error_memory_stays : error_at_max_data;
 }
 
+const char *files_refusal(const struct shard *shard, bool frees)
+{
+    if (shard->files == FILES_DISPLACED) {
+        return error_files_displaced;
+    }
+    return shard->files == FILES_UNSAVED && !frees ? error_files_unsaved : NULL;
+}
+
 const char *write_refusal_here(const struct dispatch *dispatch, const struct request *request)
 {
+    const char *lost =
+        files_refusal(dispatch->shard, (request->command->flags & COMMAND_FREES) != 0);
+    if (UNLIKELY(lost != NULL)) {
+        return lost;
+    }
     if (UNLIKELY(room_for(dispatch, need_of(dispatch, request, 0)) == AOF_ROOM_NONE)) {
         return error_disk_full;
     }

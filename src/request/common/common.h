@@ -263,6 +263,10 @@ void request_free(struct request *copy);
 /* ── backpressure.c ──────────────────────────────────────────────────────────────────────────── */
 
 extern const char error_disk_full[], error_unsaved[], error_out_of_memory[], error_client_gone[];
+extern const char error_files_unsaved[], error_files_displaced[];
+/* Returns the error for a write while the node has lost files, or NULL.  `frees` says that the
+ * write only deletes, which may make the room to replace them. */
+const char *files_refusal(const struct shard *shard, bool frees);
 /* Returns true if the request is a write that is refused above maxmemory. */
 bool request_needs_memory(const struct request *request);
 /* Returns the error with which this node refuses the write right now, such as for a full disk or

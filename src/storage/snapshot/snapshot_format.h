@@ -29,6 +29,7 @@ enum {
     SNAPSHOT_HEADER_BYTES = 88,
     SNAPSHOT_FRAME_BYTES = 32,
     SNAPSHOT_FOOTER_BYTES = 56,
+    SNAPSHOT_SIZE_FROM_END = 16, /* where the footer has the file's size, as a u64 */
     SNAPSHOT_NAME_BYTES_MAX = 64,
     SNAPSHOT_ENTRY_HEADER_BYTES_MAX = 1 + 10 + 10 + 6 + 6,
 };

@@ -88,7 +88,7 @@ struct aof {
     struct aof_watermark noted; /* the newest one written, or on its way */
     uint64_t unnoted_since_ns;  /* UINT64_MAX: there is nothing to say */
     bool has_refused;           /* so is all else, smaller ones too, until the disk gives space */
-    bool is_being_read, is_off_loop;
+    bool is_being_read, is_off_loop, denies_room;
 
     uint64_t next_sequence;
     uint64_t recorded_sequence; /* the newest record that is no mark of our own */
@@ -565,6 +565,8 @@ static void write_done(struct aof *aof, uint64_t now_ns)
         return;
     }
     aof->writes += 1;
+    aof->segments.current.witness =
+        (struct aof_witness){ aof->write_op.offset, load_u64(batch->bytes.data) };
     aof->written_sequence = batch->end_sequence;
     if (batch->sync) {
         aof->synced_sequence = batch->end_sequence;
@@ -811,7 +813,7 @@ enum aof_room aof_room(struct aof *aof, uint64_t size)
     if (aof->in_memory) {
         return AOF_ROOM_READY;
     }
-    if (UNLIKELY(aof_is_full(aof))) {
+    if (UNLIKELY(aof_is_full(aof) || aof->denies_room)) {
         return AOF_ROOM_NONE;
     }
     segments->wanted = room_wanted(aof, size);
@@ -827,7 +829,7 @@ enum aof_room aof_room_to_free(struct aof *aof, uint64_t size)
 {
     struct aof_segments *segments = &aof->segments;
     enum aof_room room = aof_room(aof, size);
-    if (LIKELY(room != AOF_ROOM_NONE) || aof->flight == FLIGHT_STALLED) {
+    if (LIKELY(room != AOF_ROOM_NONE) || aof->flight == FLIGHT_STALLED || aof->denies_room) {
         return room;
     }
     uint64_t wanted = aof->batches[aof->filling].bytes.size + size + room_kept(aof) / 2;
@@ -840,6 +842,11 @@ enum aof_room aof_room_to_free(struct aof *aof, uint64_t size)
     segments->wanted = wanted;
     segments->may_dip = true;
     return AOF_ROOM_SOON;
+}
+
+void aof_deny_room(struct aof *aof, bool is_on)
+{
+    aof->denies_room = is_on;
 }
 
 int aof_failure(const struct aof *aof)

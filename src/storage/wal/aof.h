@@ -30,6 +30,7 @@
  *
  * Any write or sync error but ENOSPC is final: aof_failure says so and the process must end
  * (fsync errors cannot be retried: Rebello et al., ATC 2020).  ENOSPC is a state that heals.
+ * A path that leads nowhere is tried again, since memory may then be the only copy of the data.
  *
  * Read next: aof_reader.h (recovery), docs/internals/FORMAT-DISK.md.
  */
@@ -133,6 +134,8 @@ enum aof_room aof_room(struct aof *aof, uint64_t size);
 /* The same for records that will let space be freed: deletions go on when the disk is full to all
  * others. */
 enum aof_room aof_room_to_free(struct aof *aof, uint64_t size);
+/* While this is on, both of these answer NONE. */
+void aof_deny_room(struct aof *aof, bool is_on);
 /* 0, or the -errno after which the process must end. */
 int aof_failure(const struct aof *aof);
 const char *aof_failure_what(const struct aof *aof);
@@ -182,12 +185,20 @@ void aof_keep_all(struct aof *aof, bool is_on);
 /* Tells the aof about segments that recovery found, so that aof_release can free them. */
 void aof_adopt_segment(struct aof *aof, uint64_t number, uint64_t first_sequence, uint64_t bytes);
 
+/* The first eight bytes of a write to a segment, and their offset.  Offset 0: there was none. */
+struct aof_witness {
+    uint64_t offset, value;
+};
+
 /* What a segment has to hold, for who reads it while the log is in use. */
 struct aof_extent {
     uint64_t number;
-    uint64_t first, end; /* the records [first, end) have been written to it */
-    bool is_released;    /* its file may be gone, or be used again */
-    bool is_pinned;      /* Its file stays for now, even if it is released. */
+    uint64_t first, end;        /* the records [first, end) have been written to it */
+    bool is_released;           /* its file may be gone, or be used again */
+    bool is_pinned;             /* Its file stays for now, even if it is released. */
+    uint64_t bytes;             /* its file has at least so many */
+    struct aof_witness witness; /* of this process's last write to it that has returned */
+    int file;                   /* that takes the log's writes; -1: the segment is closed */
 };
 /* Of the first segment that has this number or a higher one; false: there is none. */
 bool aof_extent_from(const struct aof *aof, uint64_t number, struct aof_extent *out);

@@ -25,6 +25,7 @@ enum {
     LOW_CHUNK_BYTES = 128 << 10,  /* when the disk has little left */
     NEXT_FIRST_BYTES = 512 << 10, /* the next segment always has them */
     RETRY_MS = 1000,
+    MISSED_RETRY_MS = 100,
     HEADER_WRITE_BYTES = AOF_SEGMENT_START + AOF_TERMINATOR_BYTES,
 };
 
@@ -180,7 +181,8 @@ void aof_segments_step(struct aof_segments *segments, uint64_t now_ns)
     }
     enum aof_step step = choose(segments);
     step = must_look(segments, step) ? AOF_STEP_LOOK : step;
-    if (step == AOF_STEP_NONE) {
+    if (step == AOF_STEP_NONE || (step == segments->missed_step && !segments->is_synchronous &&
+                                  now_ns < segments->missed_until_ns)) {
         return;
     }
     bool must_wait = step == AOF_STEP_LOOK || (segments->no_space && step_needs_space(step));
@@ -196,12 +198,28 @@ void aof_segments_step(struct aof_segments *segments, uint64_t now_ns)
     }
 }
 
+/* Returns true if the step has failed only because a file or the directory is not in its place. */
+static bool has_missed(enum aof_step step, int64_t result)
+{
+    bool needs_name = step == AOF_STEP_OPEN_NEXT || step == AOF_STEP_OPEN_AHEAD ||
+                      step == AOF_STEP_SYNC_NAME || step == AOF_STEP_SYNC_FREE;
+    return result == -ENOENT
+               ? needs_name
+               : (result == -ENOTDIR || result == -ENOMEDIUM) && step != AOF_STEP_LOOK;
+}
+
 void aof_segments_on_done(struct aof_segments *segments, uint64_t now_ns)
 {
     enum aof_step step = segments->step;
     int64_t result = segments->op.result;
     ASSERT(step != AOF_STEP_NONE);
     segments->step = AOF_STEP_NONE;
+    if (has_missed(step, result) && !segments->is_synchronous) {
+        segments->missed_step = step;
+        segments->missed_until_ns = now_ns + MISSED_RETRY_MS * NS_PER_MS;
+        segments->retry_at_ns = segments->missed_until_ns;
+        return;
+    }
     bool may_wait = result == -EMFILE || result == -ENFILE || result == -ENOMEM;
     if (step_needs_space(step) && (aof_error_is_full(result) || may_wait)) {
         segments->no_space = true;
@@ -417,6 +435,9 @@ bool aof_segments_extent_from(const struct aof_segments *segments, uint64_t writ
         .number = current->number,
         .first = current->number != 0 ? current->first_sequence : written_sequence,
         .end = written_sequence,
+        .bytes = current->prepared,
+        .witness = current->witness,
+        .file = current->file,
     };
     for (uint32_t i = segments->closed_count; i-- > 0 && segments->closed[i].number >= number;) {
         out->end = min_u64(out->end, out->first);
@@ -424,6 +445,9 @@ bool aof_segments_extent_from(const struct aof_segments *segments, uint64_t writ
         out->number = segments->closed[i].number;
         out->is_released = out->end <= segments->release_sequence;
         out->is_pinned = is_pinned(segments, i, out->end);
+        out->bytes = segments->closed[i].bytes;
+        out->witness = segments->closed[i].witness;
+        out->file = -1;
     }
     return out->number != 0 && out->number >= number;
 }
@@ -669,7 +693,7 @@ static void finish_roll(struct aof_segments *segments)
     if (old.file >= 0) {
         uint64_t bytes = old.prepared > old.used ? old.prepared : old.used;
         aof_segments_add_closed(segments, (struct aof_closed){ old.number, old.first_sequence,
-                                                               bytes, .adopted = false });
+                                                               bytes, .witness = old.witness });
     }
     segments->retired_file = old.file;
     segments->retired_is_synced = false;

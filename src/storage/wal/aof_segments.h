@@ -16,7 +16,8 @@
  * goes first, and so there is room for a log even where others have taken the last block.
  *
  * All of it is one list of steps, of which one operation at a time is under way; aof_segments_step
- * chooses the next.  A full disk makes it try again a second later; any other error is final.
+ * chooses the next.  A full disk makes it try again a second later.  So does a path that leads
+ * nowhere, but sooner: the file or the directory may come back.  Any other error is final.
  *
  * Read next: aof_segments.c, aof.c.
  */
@@ -24,8 +25,6 @@
 
 #include "io/io.h"
 #include "storage/wal/aof_format.h"
-
-struct aof_extent;
 
 enum { AOF_PATH_BYTES_MAX = 4096 };
 
@@ -38,6 +37,7 @@ struct aof_segment {
     uint64_t used;     /* bytes given to records, the header included */
     uint32_t nonce;
     bool recycled;
+    struct aof_witness witness;
 };
 
 struct aof_closed { /* a segment that takes no more records */
@@ -45,6 +45,7 @@ struct aof_closed { /* a segment that takes no more records */
     uint64_t first_sequence;
     uint64_t bytes; /* file size */
     bool adopted;   /* of an earlier process: a .torn copy may lie beside it */
+    struct aof_witness witness;
 };
 
 enum aof_step {
@@ -117,6 +118,8 @@ struct aof_segments {
     uint64_t spare_room;    /* of these, beyond the reserve */
     bool may_dip;           /* into the reserve, once */
     uint64_t retry_at_ns;
+    enum aof_step missed_step; /* found no file or directory, and is not tried again ... */
+    uint64_t missed_until_ns;  /* ... before this */
     int failure;
     const char *failure_what;
 

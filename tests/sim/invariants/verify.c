@@ -20,7 +20,11 @@ void check_verify_turn(const struct sim_machine *machine)
     }
     if (machine->node->scrub.found > 0 && !sim->are_files_bad &&
         machine->number != sim->plan.bad_disk) {
-        sim_fail(sim, "I20 nothing is found where nothing is", "%s: the scrub finds %s damaged",
-                 sim_node_name(machine->machine), machine->node->scrub.file_check.path);
+        sim_fail(sim, "I20 nothing is found where nothing is", "%s finds a file damaged",
+                 sim_node_name(machine->machine));
+    }
+    if (machine->node->shard.files == FILES_DISPLACED) {
+        sim_fail(sim, "I20 nothing is found where nothing is", "%s: %s",
+                 sim_node_name(machine->machine), machine->node->lost_files.watch.displaced);
     }
 }

@@ -89,6 +89,6 @@ static const struct io_backend front_backend = {
 struct io *iso_io_new(struct io *inner, const struct iso_account *account)
 {
     struct front *front = mem_alloc(sizeof(*front));
-    *front = (struct front){ { &front_backend, inner }, account };
+    *front = (struct front){ { .backend = &front_backend, .inner = inner }, account };
     return &front->io;
 }

@@ -240,6 +240,8 @@ static inline int64_t disk_execute_on(struct disk *disk, struct disk_file *file,
         return 0;
     case IO_FILE_FREE_SPACE:
         return disk->space == 0 ? INT64_MAX : (int64_t)(disk->space - disk_used(disk));
+    case IO_FILE_INSPECT:
+        return -ENOTSUP;
     case IO_FILE_SYNC:
     case IO_FILE_MKDIR:
     case IO_FILE_SYNC_DIR:

@@ -173,7 +173,7 @@ static ALWAYS_INLINE const char *write_refusal(const struct dispatch *dispatch,
     if (kind_is_logged_read(request->kind) && !leader_needs_overlay(dispatch->shard, request)) {
         return NULL;
     }
-    if (UNLIKELY(consensus->disks.unfit_count > 0) &&
+    if (UNLIKELY(consensus->disks.unfit_count > 0) && dispatch->shard->files == FILES_KEPT &&
         (request->command->flags & COMMAND_FREES) == 0 && disks_lack_majority(consensus, replica)) {
         return error_disk_full;
     }
@@ -206,7 +206,8 @@ static ALWAYS_INLINE enum admission admits(struct dispatch *dispatch, const stru
         if (leader_answer_again(dispatch, request)) {
             return ADMISSION_ANSWERED;
         }
-        if ((refused == error_disk_full || refused == error_unsaved) &&
+        if ((refused == error_disk_full || refused == error_unsaved ||
+             refused == error_files_unsaved || refused == error_files_displaced) &&
             disks_await_successor(dispatch->shard->consensus, replica)) {
             return ADMISSION_WAITS;
         }

@@ -140,16 +140,18 @@ enum job_outcome records_log_job(struct participant *participant, struct job *jo
     size_t bytes = records->bodies.size + ENTRY_EXTRA_BYTES;
     struct consensus *consensus = participant->shard->consensus;
     bool is_unsaved = tier_refuses_writes(participant->shard->tier);
-    enum aof_room room = (job->step.flags & STEP_ONLY_FREES) != 0 ? aof_room_to_free(aof, bytes)
-                         : disks_lack_majority(consensus, job->replica) || is_unsaved
-                             ? AOF_ROOM_NONE
-                             : aof_room(aof, bytes);
+    const char *lost = files_refusal(participant->shard, (job->step.flags & STEP_ONLY_FREES) != 0);
+    enum aof_room room =
+        (job->step.flags & STEP_ONLY_FREES) != 0 ? aof_room_to_free(aof, bytes)
+        : disks_lack_majority(consensus, job->replica) || is_unsaved || lost != NULL
+            ? AOF_ROOM_NONE
+            : aof_room(aof, bytes);
     if (room != AOF_ROOM_READY) {
         buffer_free(&records->bodies);
+        const char *full = is_unsaved && !aof_is_full(aof) ? error_unsaved : error_disk_full;
         return room == AOF_ROOM_SOON || disks_await_successor(consensus, job->replica)
                    ? JOB_WAITS
-                   : job_fail(participant, job,
-                              is_unsaved && !aof_is_full(aof) ? error_unsaved : error_disk_full);
+                   : job_fail(participant, job, lost != NULL ? lost : full);
     }
     if (!records_log(participant, records)) {
         return JOB_WAITS;

@@ -20,7 +20,8 @@ static bool is_of_group(struct slice resp)
 
 static bool lacks_disk(struct slice resp)
 {
-    return says(resp, error_disk_full) || says(resp, error_unsaved);
+    return says(resp, error_disk_full) || says(resp, error_unsaved) ||
+           says(resp, error_files_unsaved) || says(resp, error_files_displaced);
 }
 
 /* Handles a reply that arrives after the attempt was aborted.  Its error still fails the requests
