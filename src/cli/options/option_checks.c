@@ -122,7 +122,8 @@ static bool command_words_check(const struct cli_options *options)
 {
     const char *const *words = options->words.items;
     struct slice name = slice_from(words[0]);
-    if (!cli_word_is_one_of(name, "del unlink hdel srem zrem mset flushdb flushall shutdown")) {
+    if (!cli_word_is_one_of(name, "del unlink hdel srem zrem mset sinterstore sunionstore "
+                                  "sdiffstore bitop flushdb flushall shutdown")) {
         return true;
     }
     uint32_t step = slice_equal_nocase(name, "mset") ? 2 : 1;

@@ -25,7 +25,7 @@ def options(*texts):
 # What each kind of work takes, as the manual describes it.  The program has no part in these lists.
 CONNECT = options("-h 127.0.0.1, --host 127.0.0.1, -p {port}, --port {port}, -s none, "
                   "--socket none, -u redis://127.0.0.1:{port}/0, -a word, --pass word, --askpass, "
-                  "--user name, -t 1, -2, --resp2, -3, --resp3, --no-auth-warning, --no-tls",
+                  "--user name, -t 1, -2, --resp2, -3, --resp3, -c, --no-auth-warning, --no-tls",
                   *(f"--{option}" for option in TLS))
 STYLES = "--json, --csv, --raw, --no-raw"
 SCAN = "-n 3, -i 1, --pattern x*, --count 5"
@@ -35,11 +35,11 @@ SOURCE = ", ".join(f"--source-{option}" for option in (*TLS, "user name", "pass 
 LIVE = f"{LOAD}, {SOURCE}, --one-node, --follow"
 FOLLOWED = options(LIVE, "--standby, --new-source 0123abcd") - {"--keep"}
 TAKES = {
-    "FLUSHDB": options(STYLES, "-n 3, -c, -e, -x, -r 2"),
-    "-r 2 FLUSHDB": options(STYLES, "-n 3, -c, -e, -x, -r 2, -i 1"),
-    "": options(STYLES, "-n 3, -c, -e"),
-    "--eval file": options(STYLES, "-n 3, -c, -e, -x, -r 2, --eval file"),
-    "--pipe": options("-n 3, -c, -e, --pipe"),
+    "FLUSHDB": options(STYLES, "-n 3, -e, -x, -r 2"),
+    "-r 2 FLUSHDB": options(STYLES, "-n 3, -e, -x, -r 2, -i 1"),
+    "": options(STYLES, "-n 3, -e"),
+    "--eval file": options(STYLES, "-n 3, -e, -x, -r 2, --eval file"),
+    "--pipe": options("-n 3, -e, --pipe"),
     "--scan": options(SCAN, STYLES, "--scan"),
     **{mode: options(SCAN, mode) for mode in ("--bigkeys", "--memkeys", "--hotkeys")},
     **{mode: options("-i 1", mode) for mode in ("--latency", "--latency-history")},
@@ -208,7 +208,7 @@ class Lines(harness.TestCase):
     def test_options_behind_a_command_that_deletes(self):
         self.refuses(*((line, "before the command") for line in (
             "DEL k -n 3", "del -n 3 k", "UNLINK k --port=1", "HDEL h f -h localhost",
-            "MSET k v -n 3", "FLUSHDB --databases 3", "SHUTDOWN -p 1")))
+            "MSET k v -n 3", "FLUSHDB --databases 3", "SHUTDOWN -p 1", "SINTERSTORE to a -n 3")))
 
 
 class Data(CliCase):
