@@ -164,6 +164,12 @@ bool conn_has_left(const struct conn *conn, uint64_t waited_ms)
            (conn->is_ended && waited_ms >= GIVEN_UP_MS);
 }
 
+static void silent_failure_log(const struct conn *conn)
+{
+    log_event(conn->server->options.log, LOG_WARN, "silent_request_failed", LOG_SELDOM,
+              LOG_U64("id", conn->info.id), LOG_STR("address", conn->info.address));
+}
+
 static void note_dropped(struct conn *conn, bool is_pop)
 {
     struct server *server = conn->server;
@@ -195,6 +201,9 @@ bool conn_drops(struct conn *conn, uint64_t ticket, struct conn_wait wait)
     bool drops = may_be_repeated || wait.is_overdue ||
                  (wait.is_pop && (is_abandoned || conn_has_left(conn, wait.ms)));
     if (drops) {
+        if (wait.is_overdue && conn_is_silent(conn, ticket)) {
+            silent_failure_log(conn);
+        }
         note_dropped(conn, wait.is_pop);
         conn->dropped_from = ticket;
         conn_close_after_reply(conn);
@@ -215,8 +224,7 @@ void conn_note_timeout(struct conn *conn, uint64_t ticket, bool is_write)
     if (conn_is_gone(conn) && (is_write || is_silent)) {
         (void)conn_drops(conn, ticket, (struct conn_wait){ .is_overdue = true });
     } else if (is_silent) {
-        log_event(conn->server->options.log, LOG_WARN, "silent_request_failed", LOG_SELDOM,
-                  LOG_U64("id", conn->info.id), LOG_STR("address", conn->info.address));
+        silent_failure_log(conn);
     }
 }
 
