@@ -46,10 +46,6 @@ if [ "$name" = "${first_nodes[0]}" ] && [ ! -e "$data/meta-a" ] && [ ! -e "$data
     rm -f "$joined"
     if cluster_exists; then
         touch "$joined"
-    else
-        # The others have answered, so the node need not listen for them.  Whoever dials it now
-        # means an earlier owner of this container's address.
-        export MINIDB_FOUND_ANYWAY=${MINIDB_FOUND_ANYWAY:-yes}
     fi
     sync "$data"
 fi

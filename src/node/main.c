@@ -355,7 +355,16 @@ static int first_start_check(const struct config *config, struct io *io, struct 
 {
     CLEANUP(buffer_free) struct buffer error = { 0 };
     CLEANUP(buffer_free) struct buffer advice = { 0 };
+    if (config->appendonly) {
+        /* Files that are half set aside are no data.  A failure is reported by the start. */
+        (void)data_aside_finish(io, config->data_dir);
+    }
     bool is_new = config->appendonly && data_dir_is_unused(io, config->data_dir);
+    if (!is_new && config->found_anyway && config->source[CONFIG_ID_found_anyway] == SOURCE_FILE) {
+        log_event(log, LOG_WARN, "found_anyway_left",
+                  LOG_STR("meaning", "if this node loses its disk, it founds a second cluster: "
+                                     "remove found-anyway from its file"));
+    }
     bool founds = (is_new || !config->appendonly) && config->seed[0] == '\0';
     int status = redis_files_check(config, io, log, founds, command, &error, &advice) ? 1 : -EEXIST;
     if (status > 0 && is_new) {

@@ -131,6 +131,20 @@ static bool find(const struct config *config, struct io *io, struct redis_files 
            find_in(io, either(paths->dir, may_be_here ? "." : ""), paths, out);
 }
 
+/* Returns true if this user may not look into a `dir` that is not the node's own.  That is how
+ * packages set up the directory of Redis, so its dump is taken to be there. */
+static bool assume_hidden(const struct config *config, struct io *io, struct redis_files *out)
+{
+    CLEANUP(buffer_free) struct buffer names = { 0 };
+    const struct config_redis_paths *paths = &config->redis_paths;
+    if (paths->dir[0] == '\0' || strcmp(paths->dir, config->data_dir) == 0 ||
+        list(io, paths->dir, &names) != -EACCES) {
+        return false;
+    }
+    path_join(out->dump, paths->dir, either(paths->dump, "dump.rdb"));
+    return true;
+}
+
 /* ── the commands ────────────────────────────────────────────────────────────────────────────── */
 
 void shell_word_append(struct buffer *out, struct slice word)
@@ -236,7 +250,8 @@ bool redis_files_check(const struct config *config, struct io *io, struct log *l
                        struct slice command, struct buffer *error, struct buffer *advice)
 {
     struct redis_files files = { 0 };
-    if (!find(config, io, &files)) {
+    bool is_seen = find(config, io, &files);
+    if (!is_seen && !(founds && assume_hidden(config, io, &files))) {
         return true;
     }
     /* Redis loads its log in place of its dump, unless the log is turned off. */
@@ -250,10 +265,10 @@ bool redis_files_check(const struct config *config, struct io *io, struct log *l
         return true;
     }
     buffer_printf(error,
-                  "%s is a file of Redis or Valkey, which minidb does not load by itself, so this "
+                  "%s %s a file of Redis or Valkey, which minidb does not load by itself, so this "
                   "node would be empty. Start with --ignore-redis-files yes, and use minidb-cli "
                   "import if you need that data",
-                  file);
+                  file, is_seen ? "is" : "lies where this user may not look, and may be");
     advise(config, command, file, other, advice);
     return false;
 }

@@ -140,7 +140,7 @@ class Server:
     """One server process.  `kind` is "minidb", or "redis" for a real Redis to compare with.
 
     A standalone minidb gets `appendfsync everysec`, because many tests send writes one by one.  It
-    keeps its own default with `is_synced`, with `--config`, and if it is meant for a cluster."""
+    keeps its own default with `is_synced`, with a file, and if it is meant for a cluster."""
 
     def __init__(self, *options: str, kind: str = "minidb", directory: str | None = None,
                  env: dict[str, str] | None = None, program: str | None = None,
@@ -151,7 +151,8 @@ class Server:
         self.port = free_port()
         self.owns_directory = directory is None
         self.directory = directory or tempfile.mkdtemp(prefix="minidb-e2e-")
-        is_synced = is_synced or any(word in ("--config", "--seed", "--cluster-port")
+        is_synced = is_synced or any(word in ("--config", "--seed", "--cluster-port") or
+                                     str(word).endswith(".conf")
                                      for word in options)
         self.env = {**os.environ, **({} if is_synced else UNSYNCED),
                     **(FOUND_AT_ONCE if "--cluster-port" in options else {}), **(env or {})}

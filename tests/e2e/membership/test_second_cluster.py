@@ -7,6 +7,7 @@ import re
 import shutil
 import socket
 import sys
+import tempfile
 import unittest
 
 import e2e_path  # noqa: F401
@@ -95,6 +96,15 @@ class LostDisk(harness.TestCase):
         with nodes:
             lose_disk(nodes[0])
             self.assert_refused(nodes[0])
+
+    def test_a_file_that_keeps_the_option_is_named(self):
+        with tempfile.TemporaryDirectory() as home:
+            path = os.path.join(home, "minidb.conf")
+            with open(path, "w", encoding="ascii") as file:
+                file.write("found-anyway yes\n")
+            for has_data in False, True:
+                with harness.Server(path, directory=home) as server:
+                    self.assertEqual("event=found_anyway_left" in server.log(), has_data)
 
     def test_told_so_it_founds_one_and_pages(self):
         with cluster.Cluster(2, *SMALL, is_steady=False) as nodes:

@@ -115,6 +115,18 @@ class Beside(harness.TestCase):
             self.await_serving()
             self.assertEqual(self.ask("DBSIZE"), 0)
 
+    @harness.needs("setpriv")
+    def test_a_directory_that_this_user_may_not_read(self):
+        self.put("redis/dump.rdb", DUMP)
+        (self.work / "redis").chmod(0)
+        self.addCleanup((self.work / "redis").chmod, 0o700)
+        as_user = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] * (os.getuid() == 0)
+        done = subprocess.run([*as_user, *self.line("dir redis", "--data-dir", "own")],
+                              cwd=self.work, text=True, capture_output=True, timeout=20,
+                              check=False)
+        self.assertEqual(done.returncode, 1, done.stderr)
+        self.assertIn("redis/dump.rdb lies where this user may not look", done.stderr)
+
     def test_the_files_of_real_servers(self):
         for server in "redis-8.8", "valkey-9.1":
             with self.subTest(server):

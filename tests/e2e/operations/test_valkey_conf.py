@@ -100,6 +100,7 @@ class Files(harness.TestCase):
                 self.assertEqual(ours.call("ACL", "USERS"), peer.call("ACL", "USERS"))
                 self.assertEqual({name: ours.call("CONFIG", "GET", name)[1] for name in settings},
                                  settings)
+                self.assertEqual(ours.call("CONFIG", "GET", "appendfsync")[1], b"always")
                 self.assertEqual(ours.call("AUTH", "u7", "word"), b"OK")
 
     def test_what_valkey_writes(self):
