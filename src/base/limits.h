@@ -265,9 +265,13 @@ enum {
     REDELIVER_ARGS_MAX = 1 << 14, /* of such a pop */
     REDELIVER_SETTLE_MS = 100,    /* between two looks at what the clients have acknowledged */
     REDELIVER_GRACE_MS = 300,     /* from then until the pop is settled */
+    REDELIVER_PROMPT_MS = 10,     /* between two looks for pops that need no grace period */
     REDELIVER_RENEW_MS = 1500,    /* between two renewals of a pop whose client is slow to read */
     REDELIVER_AFTER_MS = 5000,    /* without either, a leader takes it back */
     REDELIVER_UNACKED_MAX = 1 << 14, /* pops on their way to one client */
+    /* A node remembers so many lists without redelivery (request/common/uncovered_lists.h). */
+    UNCOVERED_LISTS_MAX = 32,
+    UNCOVERED_NAME_BYTES_MAX = 128,
     /* A stopping node serves on for so long at most, for each of two reasons (node/graceful_stop.h). */
     STOP_JOBS_MS_MAX = 1500,
     STOP_TRANSACTIONS_MS_MAX = 1000,

@@ -12,6 +12,7 @@
 #include "node/shutdown_client_redirect.h"
 #include "replication/consensus.h"
 #include "request/common/pop_delivery_tracking.h"
+#include "request/common/redeliver_coverage.h"
 #include "request/exec/block/block.h"
 #include "request/front/connection_draining.h"
 #include "request/route/pop_redelivery.h"
@@ -79,7 +80,7 @@ static bool has_jobs(const struct node *node)
 
 static bool may_have_claims(const struct node *node)
 {
-    return node->config->redeliver[0] != '\0';
+    return node->dispatch.redelivery.has_claimers || coverage_has_patterns(node->config->redeliver);
 }
 
 static bool is_moving(enum stop_stage stage)

@@ -16,15 +16,14 @@ enum stop_stage {
     STOP_NONE,
     /* Clients that asked for maintenance notifications are sent to other nodes
      * (shutdown_client_redirect.h).  Pop commands go on, because a client moves only when it has
-     * all replies.  So the listening sockets stay open if the option `redeliver` tracks popped
-     * jobs. */
+     * all replies.  So the listening sockets stay open if workers may have to claim their jobs. */
     STOP_MOVING,
     /* No new pop starts, and queue workers claim the jobs that they have received
      * (request/common/pop_delivery_tracking.h).  RQ opens a connection for that, so the node still
      * accepts connections. */
     STOP_JOBS,
-    /* This stage redirects clients in place of STOP_MOVING if the option `redeliver` is set and
-     * they are sent to a load balancer, which would send them back while the node accepts
+    /* This stage redirects clients in place of STOP_MOVING if workers may claim jobs, and
+     * clients are sent to a load balancer, which would send them back while the node accepts
      * connections. */
     STOP_MOVING_LATE,
     /* No new pop or transaction starts, and the node waits for open transactions to end. */

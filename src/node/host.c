@@ -94,6 +94,21 @@ static void facts_of_usage(const struct node *node, struct host_facts *out)
     out->memory_limit_machine = container_machine_limit(node);
 }
 
+static void facts_of_uncovered_lists(const struct node *node, struct host_checkup *out)
+{
+    struct buffer text = { 0 };
+    out->uncovered_lists =
+        uncovered_lists_write(&node->dispatch.redelivery.uncovered, node->config->redeliver, &text);
+    size_t size = text.size;
+    while (size >= sizeof(out->uncovered_patterns) ||
+           (size < text.size && text.data[size] != ' ')) {
+        size--;
+    }
+    slice_copy(out->uncovered_patterns, slice_make(text.data, size));
+    out->uncovered_patterns[size] = '\0';
+    buffer_free(&text);
+}
+
 static void facts_of_checkup(const struct node *node, struct host_checkup *out)
 {
     uint64_t backup_ms = node->host.backup_ms;
@@ -113,6 +128,7 @@ static void facts_of_checkup(const struct node *node, struct host_checkup *out)
     }
     out->requests = node->front.spanning.tally.requests;
     out->spanning = node->front.spanning.tally.spanning;
+    facts_of_uncovered_lists(node, out);
 }
 
 static void facts_of_process(const struct node *node, struct host_facts *out)

@@ -503,9 +503,58 @@ static bool has_workers(struct checker *checker)
     return false;
 }
 
+/* Returns the patterns of the lists without redelivery that the clients of any node have waited
+ * for: each once, and at most `room` bytes.  Returns NULL if there is no such list. */
+static const char *uncovered_patterns(struct checker *checker, size_t room)
+{
+    const char *all = "";
+    bool has_any = false;
+    for (const struct doctor_node *at = NULL; (at = checker_next(checker, at)) != NULL;) {
+        const char *count = "lists_without_redeliver";
+        if (doctor_fact_find(checker_sheet(checker, at, FROM_INFO), count) == NULL &&
+            !has_workers(checker)) {
+            continue;
+        }
+        has_any |= checker_number(checker, at, FROM_INFO, count) > 0;
+        const char *rest = checker_text(checker, at, FROM_INFO, "lists_without_redeliver_patterns");
+        while (*(rest += strspn(rest, " ")) != '\0') {
+            const char *pattern = SAY("%.*s", (int)strcspn(rest, " "), rest);
+            rest += strlen(pattern);
+            if (!doctor_is_listed(all, pattern) && strlen(all) + 1 + strlen(pattern) <= room) {
+                all = SAY("%s%s%s", all, all[0] != '\0' ? " " : "", pattern);
+            }
+        }
+    }
+    return has_any ? all : NULL;
+}
+
+/* The line is only advice, because a list that clients wait for may hold tokens instead of jobs. */
+static void uncovered_lists(struct checker *checker, const char *patterns, bool is_alone)
+{
+    size_t size = strlen(patterns);
+    const char *more = uncovered_patterns(
+        checker, size < REDELIVER_PATTERNS_BYTES_MAX ? REDELIVER_PATTERNS_BYTES_MAX - size : 0);
+    if (more == NULL) {
+        return;
+    }
+    if (more[0] == '\0') {
+        FIND("Clients wait for lists that redeliver does not cover.",
+             .advice = "To see their names, run doctor as a user who may read all keys. If you do, "
+                       "redeliver has no room for them, so shorten its patterns.");
+        return;
+    }
+    FIND(SAY("Clients wait for lists that redeliver does not cover: %s", more),
+         .advice =
+             SAY("If they hold jobs, send `CONFIG SET %sredeliver %s`%s. Leave out any list of "
+                 "tokens, such as a semaphore, since an element may be handed out twice.",
+                 is_alone ? "" : "CLUSTER ",
+                 quoted(checker, SAY("%s%s%s", patterns, size > 0 ? " " : "", more)),
+                 is_alone ? " and `CONFIG REWRITE`" : ""));
+}
+
 /* Checks that `redeliver`, the patterns of queues whose undelivered pops are put back, is valid,
- * and is set if there are job queues.  Reading the node's option suffices, because it mirrors the
- * cluster-wide setting. */
+ * and covers the lists that workers wait for.  Reading the node's option suffices, because it
+ * mirrors the cluster-wide setting. */
 static void redeliver(struct checker *checker, const struct doctor_node *node)
 {
     bool is_alone = checker->facts->nodes_count == 1;
@@ -516,12 +565,8 @@ static void redeliver(struct checker *checker, const struct doctor_node *node)
              .advice = SAY("Correct it, as in `CONFIG SET %s" REDELIVER_EXAMPLE "`, and in the "
                            "configuration if it stands there.",
                            is_alone ? "" : "CLUSTER "));
-    } else if (patterns[0] == '\0' && has_workers(checker)) {
-        FIND("Clients take jobs with blocking pops, and redeliver is not set.",
-             .option = is_alone ? "redeliver \"*\"" : NULL,
-             .command = is_alone ? NULL : "CONFIG SET CLUSTER redeliver \"*\"",
-             .advice =
-                 "A job may then run twice. Better name only your queues in place of the star.");
+    } else {
+        uncovered_lists(checker, patterns, is_alone);
     }
 }
 
@@ -755,7 +800,7 @@ const struct doctor_check doctor_checks[] = {
     { "maxclients", OF_MEMBER, maxclients, "docs/operations/ADMIN.md#a-node-at-maxclients",
       "After a failover, clients are refused." },
     { "redeliver", OF_NODE, redeliver, "docs/applications/QUEUES.md#redeliver",
-      "A crash or a broken connection loses the jobs that are on their way to workers." },
+      "A crash loses the jobs that are on their way from these lists to workers." },
     { "eviction", OF_NODE, eviction, "docs/operations/MEMORY.md",
       "A full node can evict a whole queue." },
     { "split", OF_CLUSTER, split,

@@ -12,7 +12,7 @@ static const char by_hand[] =
     "Machines share no host, disk or power supply, and their disks honour fdatasync.\n"
     "A firewall guards the ports, and the authority's key is on no node.\n"
     "Clients use their own users, know several nodes, and handle UNKNOWN.\n"
-    "The patterns of redeliver and together cover your job queues.\n"
+    "The patterns of together cover your job queues.\n"
     "Celery's nodes have close-on-timeout, and a shared cluster has rate limits.\n"
     "Volumes are encrypted, and logs are collected.\n"
     "Backups are copied off site, and a restore and a failover were rehearsed.\n"

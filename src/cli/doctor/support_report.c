@@ -27,7 +27,9 @@ static bool info_is_public(const struct doctor_fact *fact)
             "READONLY RATELIMIT NOPERM NOSCRIPT EXECABORT WRONGTYPE TOOOLD",
             fact->name + strlen("errorstat_"));
     }
-    return (is_figure(fact->value) && !doctor_is_listed("master_host config_file", fact->name)) ||
+    return (is_figure(fact->value) &&
+            !doctor_is_listed("master_host config_file lists_without_redeliver_patterns",
+                              fact->name)) ||
            has_name(fact, "cmdstat_*") || has_name(fact, "latency_percentiles_usec_*") ||
            has_name(fact, "db[0-9]*") ||
            doctor_is_listed(

@@ -9,6 +9,7 @@
 #include "network/server/conn.h"
 
 enum { DOUBT_LOOKS = REDELIVER_RENEW_MS / REDELIVER_SETTLE_MS };
+enum { FRESH_LOOKS = REDELIVER_GRACE_MS / REDELIVER_SETTLE_MS };
 
 struct conn_receipts {
     struct conn *conn;
@@ -99,6 +100,21 @@ bool receipt_is_under_way(const struct receipt *receipt)
     return receipt->is_answered && !receipt->conn->receipts->is_silent;
 }
 
+static bool may_follow_subscriber(const struct receipt *receipt)
+{
+    const struct conn *conn = receipt->conn;
+    return UNLIKELY(conn->server->now_ms < conn->server->doubted_until_ms) &&
+           !receipt->ignores_subscribers &&
+           (conn->doubts_seen != conn->server->doubts ||
+            receipt->ticket < conn->receipts->doubted_tickets);
+}
+
+bool receipt_is_doubted(const struct receipt *receipt)
+{
+    return may_follow_subscriber(receipt) ||
+           receipt->conn->server->now_ms < receipt->conn->receipts->resets_until_ms;
+}
+
 enum reading { READING_DONE, READING_IN_DOUBT, READING_DROPPED };
 
 /* Returns whether the client has read, may yet drop, or has dropped the oldest tracked reply, which
@@ -110,9 +126,7 @@ static enum reading reading_of(const struct conn_receipts *all, struct io_unacke
     if (all->count > 1 || all->looks >= DOUBT_LOOKS) {
         return READING_DONE;
     }
-    if (UNLIKELY(now_ms < conn->server->doubted_until_ms) &&
-        (conn->doubts_seen != conn->server->doubts ||
-         receipt_at(all->placed.next)->ticket < all->doubted_tickets)) {
+    if (may_follow_subscriber(receipt_at(all->placed.next))) {
         return conn_is_gone(conn) ? READING_DROPPED : READING_IN_DOUBT;
     }
     if (LIKELY(now_ms >= all->resets_until_ms)) {
@@ -202,19 +216,33 @@ bool server_awaits_receipts(const struct server *server)
     return !list_is_empty(&server->receipts);
 }
 
-void server_collect_receipts(struct server *server)
+static void collect_all(struct server *server, bool is_periodic)
 {
     for (struct list *at = server->receipts.next, *next = NULL; at != &server->receipts;
          at = next) {
         next = at->next;
         struct conn_receipts *all = OWNER_OF(at, struct conn_receipts, in_server);
-        all->looks++;
+        if (is_periodic) {
+            all->looks++;
+        } else if (all->looks >= FRESH_LOOKS) {
+            continue;
+        }
         collect(all);
         if (all->conn->is_closing || all->conn->is_ended) {
             /* A closing connection may have been waiting only for these acknowledgements. */
             conn_mark_dirty(all->conn);
         }
     }
+}
+
+void server_collect_receipts(struct server *server)
+{
+    collect_all(server, /* is_periodic= */ true);
+}
+
+void server_collect_fresh_receipts(struct server *server)
+{
+    collect_all(server, /* is_periodic= */ false);
 }
 
 uint64_t server_look_at_claims(struct server *server, uint64_t look)
@@ -246,7 +274,7 @@ void receipts_answer(struct conn *conn, uint64_t ticket, const struct reply *rep
         if (receipt->ticket < ticket) {
             continue;
         }
-        if (is_silent || conn->socket == NULL || !receipt->calls->is_wanted(receipt, reply)) {
+        if (!receipt->calls->is_wanted(receipt, reply) || is_silent || conn->socket == NULL) {
             receipt_cancel(receipt);
             continue;
         }

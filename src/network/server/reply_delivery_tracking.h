@@ -18,8 +18,8 @@
 struct receipt;
 
 struct receipt_calls {
-    /* Called when the reply is complete and about to be sent.  Returns false if its delivery need
-     * not be tracked. */
+    /* Called when the reply is complete, even if its connection is gone.  Returns false if its
+     * delivery need not be tracked. */
     bool (*is_wanted)(struct receipt *receipt, const struct reply *reply);
     /* Called exactly once, when tracking ends, to report whether the reply has reached the client's
      * machine. */
@@ -37,6 +37,9 @@ struct receipt {
      * if that is not known yet. */
     uint64_t end;
     bool is_answered;
+    /* The user sets this if the client does not drop the reply when its subscription ends, so that
+     * receipts_doubt does not apply. */
+    bool ignores_subscribers;
 };
 
 /* Starts tracking the delivery of the reply to the request numbered `ticket`, which must be
@@ -48,6 +51,9 @@ void receipt_cancel(struct receipt *receipt);
 /* Returns true if the reply is written and the client's machine still seems alive, so the client is
  * merely slow to read. */
 bool receipt_is_under_way(const struct receipt *receipt);
+/* Returns true if a failure or a new master may make the client drop the reply (receipts_doubt,
+ * receipts_await_reset).  It may be called from `on_end`. */
+bool receipt_is_doubted(const struct receipt *receipt);
 /* Returns true if delivery of a reply was ever tracked on this connection, which marks its client
  * as a queue worker. */
 bool conn_has_asked_receipts(const struct conn *conn);
@@ -76,6 +82,9 @@ bool server_awaits_receipts(const struct server *server);
 /* Checks the sockets for acknowledgements, and completes the receipts of delivered replies.  Call
  * it every REDELIVER_SETTLE_MS. */
 void server_collect_receipts(struct server *server);
+/* Does the same between those calls, but only for the connections whose latest tracked reply is
+ * younger than about REDELIVER_GRACE_MS.  The others are slow to read, and may be many. */
+void server_collect_fresh_receipts(struct server *server);
 /* Finds the connections that may be waiting for the reply to a worker's claim of a job.  `look`
  * counts the calls, one per REDELIVER_SETTLE_MS.  Bit n of the result is set if such a reply has
  * been outstanding for n calls; bit 63 also covers older ones. */

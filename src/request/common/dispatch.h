@@ -14,6 +14,7 @@
 #include "base/arena.h"
 #include "network/server/server.h"
 #include "partition/shard.h"
+#include "request/common/uncovered_lists.h"
 
 struct ask;
 struct asks;
@@ -137,6 +138,10 @@ struct redelivery {
     /* The times of the next check for delivered pops to acknowledge (settle), and of the next sweep
      * for unacknowledged pops, whose elements are pushed back. */
     uint64_t settle_ms, sweep_ms;
+    /* The earliest time of the next check for delivered pops that need no grace period. */
+    uint64_t prompt_ms;
+    /* True once a client has used a queue with redelivery whose workers may claim their jobs. */
+    bool has_claimers;
     /* True if the last periodic sweep of this node's partitions found records of unacknowledged
      * pops. */
     bool has_records;
@@ -153,6 +158,7 @@ struct redelivery {
     /* An owned array of REDELIVER_PACES records of the recent latency of the groups' redelivery
      * writes, allocated on first use. */
     struct redeliver_pace *paces;
+    struct uncovered_lists uncovered;
 };
 
 struct dispatch {

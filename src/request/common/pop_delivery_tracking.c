@@ -6,23 +6,37 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "base/text.h"
 #include "command/multi_exec_encoding.h"
 #include "config/config.h"
 #include "network/protocol/reply_check.h"
 #include "network/server/reply_delivery_tracking.h"
 #include "request/common/common.h"
+#include "request/common/redeliver_coverage.h"
 #include "types/generic/unacked_pop_record.h"
 
 enum { GRACE_LOOKS = REDELIVER_GRACE_MS / REDELIVER_SETTLE_MS };
+/* A client that closes sooner than this after its pop has not given up on a failed node.  It is
+ * longer than any delay of an acknowledgement. */
+enum { PATIENCE_MS = 500 };
 
 struct deliveries {
+    struct dispatch *dispatch;
     struct list all;
     uint64_t process, numbers;
     /* The delivered pops that are in their grace period, indexed by the number of periodic checks
      * since their replies arrived. */
     struct arrivals arrived[GRACE_LOOKS + 1];
     size_t arrived_bytes;
+    /* The record keys of the delivered pops that need no grace period. */
+    struct buffer prompt;
+    /* Until this time, the reply to such a pop is likely to be acknowledged. */
+    uint64_t prompt_until_ms;
+};
+
+/* A redelivery record that a pop may have written. */
+struct record {
+    char name[UNSETTLED_KEY_BYTES];
+    struct coverage coverage;
 };
 
 struct delivery {
@@ -32,46 +46,74 @@ struct delivery {
     const struct command *command;
     /* The time at which the pop's records are next renewed, in the store's timer_ms. */
     uint64_t renew_ms;
+    /* The store's timer_ms and consensus->leadership_changes when the pop began. */
+    uint64_t began_ms, leadership_changes;
     bool has_answer;
-    /* The number of keys in `names`: the redelivery records that the pop may have written. */
+    /* True if the answer took so long that the leader must have been out of reach. */
+    bool is_answer_late;
     uint32_t count;
-    char names[][UNSETTLED_KEY_BYTES];
+    struct record records[];
 };
 
 /* ── which pops are tracked ──────────────────────────────────────────────────────────────────── */
 
-/* Returns true if the key matches one of the space-separated patterns.  A pattern that is too
- * expensive to evaluate counts as a match, since redelivery loses nothing. */
-static bool key_matches(const char *patterns, struct slice key)
+static bool pops_list(const struct command *command)
 {
-    for (const char *at = patterns; *(at += strspn(at, " ")) != '\0';) {
-        struct slice pattern = slice_make(at, strcspn(at, " "));
-        if (text_glob_match(pattern, database_bare(key), /* ignore_case= */ false) !=
-            TEXT_DIFFERS) {
-            return true;
-        }
-        at += pattern.size;
-    }
-    return false;
+    return command->id == COMMAND_ID_lpop || command->id == COMMAND_ID_rpop ||
+           command->id == COMMAND_ID_lmpop || command->id == COMMAND_ID_blpop ||
+           command->id == COMMAND_ID_brpop || command->id == COMMAND_ID_blmpop;
+}
+
+static struct coverage coverage_at(const struct dispatch *dispatch, const struct request *pop,
+                                   uint32_t at)
+{
+    return coverage_of(dispatch->config->redeliver, database_bare(pop->argv[at]),
+                       pops_list(pop->command));
 }
 
 /* An idempotent pop is excluded, because its client can ask for the reply again.  So is a client
  * that has turned replies off. */
-bool delivery_is_for(const struct dispatch *dispatch, const struct request *request)
+static bool may_be_covered(const struct request *request)
 {
-    const char *patterns = dispatch->config->redeliver;
-    if (LIKELY(patterns[0] == '\0') || (request->command->flags & COMMAND_TAKES) == 0 ||
-        request->origin_node != 0 || conn_state(request->conn)->reply_mode != CONN_REPLY_ON ||
+    return (request->command->flags & COMMAND_TAKES) != 0 && request->origin_node == 0 &&
+           conn_state(request->conn)->reply_mode == CONN_REPLY_ON;
+}
+
+/* Returns what covers the request's keys.  A pattern of one key outranks the default of another. */
+static enum coverage_source coverage_of_pop(const struct dispatch *dispatch,
+                                            const struct request *request)
+{
+    enum coverage_source most = COVERED_NOT;
+    if (!may_be_covered(request) ||
         !feature_is_on(dispatch->shard->keyspace.cluster_version, FEATURE_REDELIVER)) {
-        return false;
+        return COVERED_NOT;
     }
     for (struct key_walk walk = { 0 };
+         most != COVERED_BY_PATTERN &&
          command_key_next(request->command, request->argc, request->argv, &walk);) {
-        if (key_matches(patterns, request->argv[walk.at])) {
-            return true;
-        }
+        enum coverage_source source = coverage_at(dispatch, request, walk.at).source;
+        most = source != COVERED_NOT ? source : most;
     }
-    return false;
+    return most;
+}
+
+/* Returns the error for a pop that exceeds the limits of redelivery, or NULL. */
+static const char *limit_error(const struct request *request)
+{
+    if (request->argc > REDELIVER_ARGS_MAX) {
+        return "ERR the pop names too many keys for 'redeliver'";
+    }
+    return conn_has_fewer_receipts(request->conn, REDELIVER_UNACKED_MAX)
+               ? NULL
+               : "ERR too many popped elements are on their way to this client; read the replies";
+}
+
+/* The default refuses no pop that Redis would serve.  Beyond the limits, the pop runs untracked. */
+bool delivery_is_for(const struct dispatch *dispatch, const struct request *request)
+{
+    enum coverage_source source = coverage_of_pop(dispatch, request);
+    return source == COVERED_BY_PATTERN ||
+           (source == COVERED_BY_DEFAULT && limit_error(request) == NULL);
 }
 
 const char *delivery_refusal(const struct dispatch *dispatch, const struct request *request)
@@ -79,15 +121,26 @@ const char *delivery_refusal(const struct dispatch *dispatch, const struct reque
     if (UNLIKELY(request->command->keys == KEYS_WRAPPED)) {
         return unsettled_only_for_nodes;
     }
-    if (LIKELY(!delivery_is_for(dispatch, request))) {
+    if (LIKELY(dispatch->config->redeliver[0] == '\0')) {
         return NULL;
     }
-    if (request->argc > REDELIVER_ARGS_MAX) {
-        return "ERR the pop names too many keys for 'redeliver'";
+    return coverage_of_pop(dispatch, request) == COVERED_BY_PATTERN ? limit_error(request) : NULL;
+}
+
+void delivery_note_wait(struct dispatch *dispatch, const struct request *request)
+{
+    if ((request->command->flags & COMMAND_BLOCKING) == 0 || !pops_list(request->command) ||
+        !may_be_covered(request)) {
+        return;
     }
-    return conn_has_fewer_receipts(request->conn, REDELIVER_UNACKED_MAX)
-               ? NULL
-               : "ERR too many popped elements are on their way to this client; read the replies";
+    for (struct key_walk walk = { 0 };
+         command_key_next(request->command, request->argc, request->argv, &walk);) {
+        struct coverage coverage = coverage_at(dispatch, request, walk.at);
+        bool is_covered = coverage.source != COVERED_NOT;
+        dispatch->redelivery.has_claimers |= is_covered && coverage.may_be_claimed;
+        uncovered_lists_note(&dispatch->redelivery.uncovered, database_bare(request->argv[walk.at]),
+                             is_covered);
+    }
 }
 
 /* ── the pops' replies ───────────────────────────────────────────────────────────────────────── */
@@ -97,8 +150,8 @@ const char *delivery_refusal(const struct dispatch *dispatch, const struct reque
 static void narrow(struct delivery *delivery, struct slice bare)
 {
     for (uint32_t i = 0; i < delivery->count; i++) {
-        if (unsettled_is_of(delivery->names[i], bare)) {
-            memmove(delivery->names[0], delivery->names[i], UNSETTLED_KEY_BYTES);
+        if (unsettled_is_of(delivery->records[i].name, bare)) {
+            delivery->records[0] = delivery->records[i];
             delivery->count = 1;
             return;
         }
@@ -120,32 +173,81 @@ void delivery_answer(struct delivery *delivery, struct slice resp)
     }
 }
 
-/* Returns true if the reply may carry popped elements, so that its arrival has to be tracked.  A
- * false positive is harmless: a record that was never written can still be settled. */
+/* Keeps only the records that the pop may have written, judging by its reply.  A false positive is
+ * harmless: a record that was never written can still be settled. */
+static void reply_read(struct delivery *delivery, const struct reply *reply)
+{
+    struct slice said = slice_make(reply->out->data + reply->start, reply_size(reply));
+    if (reply->protocol != PROTOCOL_JSON && reply->gaps == NULL) {
+        delivery_answer(delivery, said);
+        return;
+    }
+    bool is_empty = reply->gaps == NULL &&
+                    (reply_is_null(reply) ||
+                     (said.size >= 2 && memcmp(said.data + said.size - 2, "[]", 2) == 0));
+    delivery->has_answer = true;
+    if (reply->is_error || is_empty) {
+        delivery->count = 0;
+    }
+}
+
+static uint64_t now_of(const struct delivery *delivery)
+{
+    return delivery->deliveries->dispatch->shard->timer_ms;
+}
+
+/* Returns true if the reply may carry popped elements, so that its arrival has to be tracked. */
 static bool is_wanted(struct receipt *receipt, const struct reply *reply)
 {
     struct delivery *delivery = OWNER_OF(receipt, struct delivery, receipt);
-    struct slice said = slice_make(reply->out->data + reply->start, reply_size(reply));
-    if (delivery->has_answer) {
-        return delivery->count > 0;
+    if (!delivery->has_answer) {
+        reply_read(delivery, reply);
     }
-    if (reply->protocol == PROTOCOL_JSON || reply->gaps != NULL) {
-        bool is_empty = reply->protocol == PROTOCOL_JSON && reply->gaps == NULL &&
-                        (reply_is_null(reply) ||
-                         (said.size >= 2 && memcmp(said.data + said.size - 2, "[]", 2) == 0));
-        return !reply->is_error && !is_empty;
+    delivery->is_answer_late = now_of(delivery) >= delivery->began_ms + REDELIVER_RENEW_MS;
+    receipt->ignores_subscribers = true;
+    for (uint32_t i = 0; i < delivery->count; i++) {
+        struct coverage coverage = delivery->records[i].coverage;
+        if (coverage.may_be_claimed || coverage.source == COVERED_BY_PATTERN) {
+            receipt->ignores_subscribers = false;
+        }
+        if (!coverage.may_be_claimed) {
+            delivery->deliveries->prompt_until_ms = now_of(delivery) + REDELIVER_GRACE_MS;
+        }
     }
-    delivery_answer(delivery, said);
     return delivery->count > 0;
+}
+
+/* Returns true if the reason why a reply is unconfirmed may lie with this node: it stops, or has
+ * lost its leader while the client waited. */
+static bool has_failed_client(const struct delivery *delivery)
+{
+    const struct dispatch *dispatch = delivery->deliveries->dispatch;
+    bool has_lost_leader =
+        delivery->leadership_changes != dispatch->shard->consensus->leadership_changes &&
+        now_of(delivery) >= delivery->began_ms + PATIENCE_MS;
+    return has_lost_leader || delivery->is_answer_late || server_is_stopping(dispatch->server) ||
+           receipt_is_doubted(&delivery->receipt);
+}
+
+static void settle_later(struct deliveries *all, const struct record *record)
+{
+    if (record->coverage.may_be_claimed) {
+        buffer_append(&all->arrived[0].names, record->name, UNSETTLED_KEY_BYTES);
+        all->arrived_bytes += UNSETTLED_KEY_BYTES;
+    } else {
+        buffer_append(&all->prompt, record->name, UNSETTLED_KEY_BYTES);
+    }
 }
 
 static void on_end(struct receipt *receipt, bool has_arrived)
 {
     struct delivery *delivery = OWNER_OF(receipt, struct delivery, receipt);
-    if (has_arrived) {
-        size_t size = (size_t)delivery->count * UNSETTLED_KEY_BYTES;
-        buffer_append(&delivery->deliveries->arrived[0].names, delivery->names, size);
-        delivery->deliveries->arrived_bytes += size;
+    for (uint32_t i = 0; delivery->has_answer && i < delivery->count; i++) {
+        const struct record *record = &delivery->records[i];
+        if (has_arrived ||
+            (record->coverage.source == COVERED_BY_DEFAULT && !has_failed_client(delivery))) {
+            settle_later(delivery->deliveries, record);
+        }
     }
     list_remove(&delivery->in_all);
     mem_free(delivery);
@@ -154,6 +256,7 @@ static void on_end(struct receipt *receipt, bool has_arrived)
 void delivery_cancel(struct delivery *delivery)
 {
     if (delivery != NULL) {
+        delivery->count = 0;
         receipt_cancel(&delivery->receipt);
     }
 }
@@ -171,6 +274,7 @@ static struct deliveries *deliveries_of(struct dispatch *dispatch)
 {
     if (UNLIKELY(dispatch->deliveries == NULL)) {
         dispatch->deliveries = mem_zalloc(sizeof(*dispatch->deliveries));
+        dispatch->deliveries->dispatch = dispatch;
         dispatch->deliveries->process = prng_next(&dispatch->shard->prng);
         list_init(&dispatch->deliveries->all);
         dispatch->deliveries->arrived[0] = arrivals_begin(dispatch);
@@ -185,7 +289,7 @@ static void wrap(struct dispatch *dispatch, const struct delivery *delivery, str
     words_begin(&words, &dispatch->arena, redeliver->name);
     words_add_number(&words, delivery->count);
     for (uint32_t i = 0; i < delivery->count; i++) {
-        words_add_copy(&words, slice_make(delivery->names[i], UNSETTLED_KEY_BYTES));
+        words_add_copy(&words, slice_make(delivery->records[i].name, UNSETTLED_KEY_BYTES));
     }
     pop->wire_bytes += words.bytes;
     for (uint32_t i = 0; i < pop->argc; i++) {
@@ -204,15 +308,22 @@ struct delivery *delivery_begin(struct dispatch *dispatch, struct request *pop, 
     bool has_keys = command_key_run(pop->command, pop->argc, pop->argv, &walk);
     ASSERT(has_keys);
     size_t keys = walk.last - walk.at + 1;
-    struct delivery *delivery = mem_alloc(sizeof(*delivery) + keys * UNSETTLED_KEY_BYTES);
-    *delivery = (struct delivery){ .deliveries = all,
-                                   .command = pop->command,
-                                   .renew_ms = dispatch->shard->timer_ms + REDELIVER_RENEW_MS };
+    struct delivery *delivery = mem_alloc(sizeof(*delivery) + keys * sizeof(struct record));
+    *delivery =
+        (struct delivery){ .deliveries = all,
+                           .command = pop->command,
+                           .renew_ms = dispatch->shard->timer_ms + REDELIVER_RENEW_MS,
+                           .began_ms = dispatch->shard->timer_ms,
+                           .leadership_changes = dispatch->shard->consensus->leadership_changes };
     all->numbers++;
     for (uint32_t at = walk.at; at <= walk.last; at++) {
-        if (keys == 1 || key_matches(dispatch->config->redeliver, pop->argv[at])) {
+        struct coverage coverage = coverage_at(dispatch, pop, at);
+        if (coverage.source != COVERED_NOT) {
+            struct record *record = &delivery->records[delivery->count++];
+            record->coverage = coverage;
             unsettled_name(&dispatch->shard->keyspace, pop->argv[at], all->process, all->numbers,
-                           delivery->names[delivery->count++]);
+                           record->name);
+            dispatch->redelivery.has_claimers |= coverage.may_be_claimed;
         }
     }
     list_push(&all->all, &delivery->in_all);
@@ -242,6 +353,36 @@ struct arrivals deliveries_take_arrived(struct dispatch *dispatch)
     return oldest;
 }
 
+bool deliveries_have_prompt(const struct dispatch *dispatch)
+{
+    const struct deliveries *all = dispatch->deliveries;
+    return all != NULL &&
+           (all->prompt.size > 0 || (dispatch->shard->timer_ms < all->prompt_until_ms &&
+                                     server_awaits_receipts(dispatch->server)));
+}
+
+struct arrivals deliveries_take_prompt(struct dispatch *dispatch)
+{
+    server_collect_fresh_receipts(dispatch->server);
+    struct arrivals arrived = arrivals_begin(dispatch);
+    arrived.names = dispatch->deliveries->prompt;
+    dispatch->deliveries->prompt = (struct buffer){ 0 };
+    return arrived;
+}
+
+/* Appends the keys of the records to renew.  Under the default, a client whose machine is silent
+ * keeps its job too, because the reply may still get through. */
+static void renew(struct delivery *delivery, struct buffer *out)
+{
+    for (uint32_t i = 0; i < delivery->count; i++) {
+        if (receipt_is_under_way(&delivery->receipt) ||
+            delivery->records[i].coverage.source == COVERED_BY_DEFAULT) {
+            delivery->renew_ms = now_of(delivery) + REDELIVER_RENEW_MS;
+            buffer_append(out, delivery->records[i].name, UNSETTLED_KEY_BYTES);
+        }
+    }
+}
+
 void deliveries_take_held(struct dispatch *dispatch, struct buffer *out)
 {
     uint64_t now_ms = dispatch->shard->timer_ms;
@@ -251,23 +392,27 @@ void deliveries_take_held(struct dispatch *dispatch, struct buffer *out)
     const struct list *all = &dispatch->deliveries->all;
     for (struct list *at = all->next; at != all; at = at->next) {
         struct delivery *delivery = OWNER_OF(at, struct delivery, in_all);
-        if (now_ms >= delivery->renew_ms && receipt_is_under_way(&delivery->receipt)) {
-            delivery->renew_ms = now_ms + REDELIVER_RENEW_MS;
-            buffer_append(out, delivery->names, (size_t)delivery->count * UNSETTLED_KEY_BYTES);
+        if (now_ms >= delivery->renew_ms && delivery->receipt.is_answered) {
+            renew(delivery, out);
         }
     }
+}
+
+static bool has_arrivals(const struct deliveries *all)
+{
+    return all->arrived_bytes > 0 || all->prompt.size > 0;
 }
 
 bool deliveries_are_open(const struct dispatch *dispatch)
 {
     return dispatch->deliveries != NULL &&
-           (dispatch->deliveries->arrived_bytes > 0 || server_awaits_receipts(dispatch->server));
+           (has_arrivals(dispatch->deliveries) || server_awaits_receipts(dispatch->server));
 }
 
 bool deliveries_are_under_way(const struct dispatch *dispatch)
 {
     const struct deliveries *all = dispatch->deliveries;
-    return all != NULL && (all->arrived_bytes > 0 || !list_is_empty(&all->all));
+    return all != NULL && (has_arrivals(all) || !list_is_empty(&all->all));
 }
 
 void deliveries_free(struct dispatch *dispatch)
@@ -283,6 +428,7 @@ void deliveries_free(struct dispatch *dispatch)
     for (size_t i = 0; i < ARRAY_COUNT(all->arrived); i++) {
         buffer_free(&all->arrived[i].names);
     }
+    buffer_free(&all->prompt);
     ASSERT(list_is_empty(&all->all));
     mem_free(all);
     dispatch->deliveries = NULL;

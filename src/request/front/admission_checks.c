@@ -158,6 +158,9 @@ static ALWAYS_INLINE void run(struct dispatch *dispatch, struct request *request
         (version_is_behind(dispatch) && version_refuses(dispatch, request))) {
         return;
     }
+    if (is_pop) {
+        delivery_note_wait(dispatch, request);
+    }
     spanning_sample(&dispatch->front->spanning, dispatch, request);
     if (pubsub_takes(dispatch, request) ||
         (block_is_for(command) && block_takes(dispatch->block, request)) ||

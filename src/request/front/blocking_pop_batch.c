@@ -176,6 +176,7 @@ static void run_add(struct dispatch *dispatch, struct run *run, const struct req
     }
     if (may_block) {
         words_add_stop(words);
+        delivery_note_wait(dispatch, request);
     }
     struct request call = *request;
     if (delivery_is_for(dispatch, request)) {

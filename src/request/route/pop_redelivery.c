@@ -462,8 +462,9 @@ void redeliver_step(struct dispatch *dispatch)
 {
     struct redelivery *redelivery = &dispatch->redelivery;
     uint64_t now_ms = dispatch->shard->timer_ms;
+    bool is_prompt_due = now_ms >= redelivery->prompt_ms && deliveries_have_prompt(dispatch);
     if (LIKELY(now_ms < redelivery->settle_ms && now_ms < redelivery->sweep_ms &&
-               !redelivery->has_probed)) {
+               !redelivery->has_probed && !is_prompt_due)) {
         return;
     }
     redelivery->has_probed = false;
@@ -471,6 +472,11 @@ void redeliver_step(struct dispatch *dispatch)
     if (now_ms >= redelivery->settle_ms) {
         redelivery->settle_ms = grid_next(now_ms, REDELIVER_SETTLE_MS);
         settle(dispatch);
+    }
+    if (is_prompt_due) {
+        redelivery->prompt_ms = grid_next(now_ms, REDELIVER_PROMPT_MS);
+        struct arrivals arrived = deliveries_take_prompt(dispatch);
+        tasks_add(dispatch, SETTLE, &arrived);
     }
     if (now_ms >= redelivery->sweep_ms) {
         redelivery->sweep_ms = grid_next(now_ms, SWEEP_MS);
@@ -486,9 +492,11 @@ uint64_t redeliver_deadline_ms(const struct dispatch *dispatch)
     if (redelivery->has_probed) {
         return 0;
     }
-    uint64_t sweep_ms = redelivery->has_records ? redelivery->sweep_ms : UINT64_MAX;
+    uint64_t due_ms =
+        min_u64(redelivery->has_records ? redelivery->sweep_ms : UINT64_MAX,
+                deliveries_have_prompt(dispatch) ? redelivery->prompt_ms : UINT64_MAX);
     bool is_busy = redelivery->tasks != NULL || deliveries_are_open(dispatch);
-    return is_busy && redelivery->settle_ms < sweep_ms ? redelivery->settle_ms : sweep_ms;
+    return is_busy ? min_u64(redelivery->settle_ms, due_ms) : due_ms;
 }
 
 bool redeliver_may_stop(const struct dispatch *dispatch)

@@ -27,6 +27,8 @@
  * Celery asks for its next job before it acknowledges the last one, and reads the new job only
  * after that acknowledgement is answered.  So the grace period restarts after each slow answer to
  * such a request, within the same bound.
+ *
+ * A pop whose library makes no claim needs neither a grace period nor a probe.
  */
 #pragma once
 

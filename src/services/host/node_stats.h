@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include "base/limits.h"
 #include "services/meter/txn_stats.h"
 
 /* The reasons for dropping a gossip packet. */
@@ -67,6 +68,10 @@ struct host_checkup {
     /* A number of recent requests, and how many of them span Raft groups or would do so after a
      * split. */
     uint64_t requests, spanning;
+    /* The number of lists without redelivery that clients have waited for, and as many of their
+     * patterns as the option `redeliver` could hold. */
+    uint32_t uncovered_lists;
+    char uncovered_patterns[REDELIVER_PATTERNS_BYTES_MAX + 1];
 };
 
 /* Figures about values that are kept on disk instead of in memory (partition/disk_tier/tier.h). */

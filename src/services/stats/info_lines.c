@@ -146,18 +146,26 @@ void lines_of_latencies(struct reading *now, struct buffer *out)
     }
 }
 
-void lines_of_contended_keys(struct reading *now, struct buffer *out)
+/* Returns true if whoever has asked may learn the name of any key. */
+static bool shows_keys(const struct command_ctx *ctx)
 {
-    const struct txn_stats *txn = &now->facts.txn;
-    struct contended_shown keys[CONTENDED_KEYS];
     /* An INFO that is called from a script has no connection. */
-    const struct command_ctx *ctx = now->ctx;
-    bool shows_keys = ctx->conn != NULL && acl_shows_all_keys(ctx->host->acl, conn_info(ctx->conn));
     if (ctx->caller != NULL) {
         const struct acl_user *user = acl_users_find(&ctx->host->acl->users, ctx->caller->user);
-        shows_keys = user != NULL && acl_may_read_all(user);
+        return user != NULL && acl_may_read_all(user);
     }
-    uint32_t count = shows_keys ? txn_stats_contended(txn, keys) : 0;
+    return ctx->conn != NULL && acl_shows_all_keys(ctx->host->acl, conn_info(ctx->conn));
+}
+
+const char *text_of_uncovered_lists(struct reading *now)
+{
+    return shows_keys(now->ctx) ? now->facts.checkup.uncovered_patterns : "";
+}
+
+void lines_of_contended_keys(struct reading *now, struct buffer *out)
+{
+    struct contended_shown keys[CONTENDED_KEYS];
+    uint32_t count = shows_keys(now->ctx) ? txn_stats_contended(&now->facts.txn, keys) : 0;
     for (uint32_t i = 0; i < count; i++) {
         buffer_printf(out, "txn_contended%u:key=%s,waits=%" PRIu64 "\r\n", i, keys[i].name,
                       keys[i].waits);

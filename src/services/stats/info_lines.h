@@ -16,6 +16,7 @@ const char *text_of_full_nodes(struct reading *now);
 const char *text_of_stuck_replicas(struct reading *now);
 const char *text_of_faults(struct reading *now);
 const char *text_of_standby_position(struct reading *now);
+const char *text_of_uncovered_lists(struct reading *now);
 
 /* Each of these functions appends one line of INFO for every item, such as a command or a
  * database. */

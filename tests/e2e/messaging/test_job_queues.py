@@ -236,7 +236,7 @@ class KeptTogether(Applications, harness.TestCase):
 
 class BySentinel(Applications, harness.TestCase):
     """The node that producer and worker are connected to is killed.  That is done while they wait:
-    without `redeliver`, a job on its way from a dying node to a worker is lost."""
+    a job on its way from a dying node is lost, unless `redeliver` covers its list."""
     libraries = ("ioredis", "node-redis", "redis-py", "bullmq", "celery", "sidekiq")
     is_exactly_once = False     # a producer repeats what was not answered
 
@@ -271,14 +271,12 @@ class BySentinel(Applications, harness.TestCase):
 
 
 class UnderABacklog(Applications, harness.TestCase):
-    """With `redeliver`, the node is killed while its workers take jobs as fast as they can."""
+    """With no option set, the node is killed while its workers take jobs as fast as they can."""
     is_exactly_once = False
 
     @classmethod
     def setUpClass(cls):
         cls.nodes = cls.enterClassContext(cluster.Quick(3, is_steady=True, is_sharded=False))
-        cluster.ask_until(cls.nodes, "CONFIG", "SET", "CLUSTER", "redeliver",
-                          "queue:* celery* rq:queue:*")
 
     def work_off(self, library, jobs):
         if not is_installed(library):

@@ -101,5 +101,29 @@ class Sockets(harness.TestCase):
             self.assertRegex(page.read().decode(), r"\nminidb_jobs_redelivered_total\S* [1-9]")
 
 
+class Default(harness.TestCase):
+    def test_a_client_that_resets_after_reading_doubles_no_job(self) -> None:
+        """Jedis closes like this, before its kernel has acknowledged the reply."""
+        node = self.enterContext(harness.Server())
+        for queue in "queue:mail", "celery":
+            node.command("RPUSH", queue, *map(str, range(HASTY)))
+            for number in range(HASTY):
+                worker = Worker(node.port, None)
+                for _ in range(40):     # A new connection acknowledges at once.
+                    worker.call("PING")
+                self.assertEqual(worker.call("LPOP", queue), b"%d" % number)
+                worker.reset()
+        node.command("RPUSH", "queue:last", LONG)
+        slow = Worker(node.port, None)
+        self.addCleanup(slow.close)
+        slow.send(wire.encode("LPOP", "queue:last"))
+        harness.await_true("it is counted",
+                           lambda: info(node.port, "redeliver_unsettled_pops") > 0)
+        self.assertEqual(slow.reply(), LONG)
+        harness.await_true("all is settled",
+                           lambda: info(node.port, "redeliver_unsettled_pops") == 0)
+        self.assertEqual((node.command("DBSIZE"), info(node.port, "redelivered_jobs")), (0, 0))
+
+
 if __name__ == "__main__":
     harness.main()

@@ -70,10 +70,27 @@ class OneNode(Case):
         checks = "durability eviction maxmemory redeliver upgrade users password".split()
         for check in checks:
             self.mend(check)
+        self.send("CONFIG REWRITE")     # The advice for redeliver names it second.
         self.node.stop()
         self.node.start()
         self.send("BRPOP jobs 0.01")
         self.assertEqual([one for check in checks for one in self.found(check)], [])
+
+    def test_the_line_for_redeliver_covers_the_lists_that_clients_wait_for(self):
+        self.start("--redeliver", "old*")
+        for name in ("queue:a", "celery", "celery\x06\x163", "older", "queues:a:notify",
+                     "minidb-verify:1:queue:0"):
+            self.node.command("BRPOP", name, "0.001")
+        self.assertEqual(self.found("redeliver"), [])
+        self.node.command("BLPOP", "mail", "mail\x06\x163", "mail\x06\x166", 'a "b",*', "none",
+                          "0.001")
+        self.send("ACL SETUSER blind on >p +@all")
+        self.login = ["--user", "blind", "-a", "p"]
+        self.assertNotIn("mail", str(self.found("redeliver")[0]))
+        self.login = []
+        self.mend("redeliver")
+        self.assertIn(r'old* mail mail??[0-9] a?\"b\"\,\* [n]one',
+                      self.cli("--raw", "CONFIG", "GET", "redeliver").stdout.splitlines())
 
     def test_restarts_mend(self):
         authority = certificates.Authority(str(self.home))

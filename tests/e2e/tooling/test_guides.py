@@ -27,7 +27,7 @@ STACKS = {"rails": ["RAILS"], "django": ["DJANGO"], "node": ["NODE"],
 CONF = "/etc/minidb/minidb.conf"
 NODES = {"db1": "10.0.0.1", "db2": "10.0.0.2", "db3": "10.0.0.3"}
 # These leave the recipe's file, so that a guide has to name those that it needs.
-OPTIONAL = r"(?m)^(together|redeliver|close-on-timeout|(sentinel|replica|slot|metrics)-port).*\n"
+OPTIONAL = r"(?m)^(together|close-on-timeout|(sentinel|replica|slot|metrics)-port).*\n"
 # A busy machine must not cause elections and timeouts.
 PATIENCE = "election-timeout-ms 1000\nrequest-timeout 30000\n"
 # A worker can take a minute to start on a busy machine, and Celery 220 s to return a reserved job.

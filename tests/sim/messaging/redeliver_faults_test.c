@@ -4,6 +4,9 @@
  * The judge knows only what clients have seen.  Every job whose push was acknowledged reaches a
  * worker.  One reaches two only after a failure, and only if it was handed out just before that.
  * And ten seconds after the last failure none is missing.  SIM_LIVES=100 runs so many lives.
+ *
+ * Other lives set no option, and use queues that the default covers.  There only nodes fail, and
+ * clients also leave without a failure, as soon as they have read a job.
  */
 #include "support/small_cluster.h"
 
@@ -28,8 +31,19 @@ static const char *const pops[] = {
     "BZPOPMIN q:none q:z 1\r\n", "LMPOP 2 q:none q:l LEFT\r\n",  "ZPOPMAX q:z\r\n",
 };
 
+static const char *const known_pushes[] = { "RPUSH queue:a", "LPUSH celery", "RPUSH rq:queue:a" };
+static const char *const known_pops[ARRAY_COUNT(pops)] = {
+    "BRPOP queue:a 1\r\n",
+    "BLPOP other queue:none queue:a 1\r\n",
+    "RPOP celery 2\r\n",
+    "BLPOP rq:queue:none rq:queue:a 1\r\n",
+    "LMPOP 2 celery queue:a LEFT\r\n",
+    "LPOP rq:queue:a\r\n",
+};
+
 struct client {
     struct sim_client *link; /* NULL: not connected */
+    const struct machine *at;
     struct buffer input;
     uint32_t owed;
     uint64_t rests_until_ms;
@@ -45,6 +59,7 @@ struct life {
     uint32_t sent, pushed;         /* batches */
     uint32_t handed_out, twice;
     bool is_pushing;
+    bool is_by_default;
     struct job {
         uint64_t handed_out_ms; /* 0: never */
         bool may_repeat;
@@ -67,6 +82,7 @@ static void client_send(struct life *life, struct client *client, const char *te
     if (client->link == NULL) {
         const struct machine *at = life->nodes.machines[prng_below(&life->prng, life->nodes.count)];
         client->link = sim_client_connect(life->nodes.world, at->node, PORT, NULL);
+        client->at = at;
     }
     client->owed = sim_client_send(client->link, slice_from(text)) > 0 ? count : 0;
 }
@@ -104,6 +120,10 @@ static void take_jobs(struct life *life, struct slice reply)
     const char *end = reply.data + reply.size;
     for (const char *at = reply.data; (at = memmem(at, (size_t)(end - at), "$6\r\n", 4)) != NULL;) {
         at += 4;
+        if (*at == 'c') {
+            /* The key `celery` is as long as a job. */
+            continue;
+        }
         struct job *job = &life->jobs[strtoul(at, NULL, 10) % JOBS_MAX];
         CHECK(job->handed_out_ms == 0 || job->may_repeat);
         life->handed_out += job->handed_out_ms == 0;
@@ -130,9 +150,11 @@ static void producer_step(struct life *life)
     struct buffer line = { 0 };
     uint32_t queue = life->pushed % 5 < 3 ? life->pushed % 5 : 0;
     life->sent = life->pushed + 1;
-    buffer_printf(&line, "ONCE producer %u %s", life->sent, pushes[queue]);
+    buffer_printf(&line, "ONCE producer %u %s", life->sent,
+                  (life->is_by_default ? known_pushes : pushes)[queue]);
     for (uint32_t i = 0; i < BATCH; i++) {
-        buffer_printf(&line, "%s %06u", queue == 2 ? " 1.5" : "", life->pushed * BATCH + i);
+        buffer_printf(&line, "%s %06u", queue == 2 && !life->is_by_default ? " 1.5" : "",
+                      life->pushed * BATCH + i);
     }
     buffer_append(&line, "\r\n", 3);
     client_send(life, &life->producer, line.data, 1);
@@ -144,8 +166,12 @@ static void worker_step(struct life *life, uint32_t nth)
 {
     struct client *worker = &life->workers[nth];
     client_read(life, worker, take_jobs);
+    if (life->is_by_default && worker->link != NULL && worker->owed == 0 &&
+        prng_chance(&life->prng, 1, 200)) {
+        client_drop(worker);
+    }
     if (worker->owed == 0 && life->now_ms >= worker->rests_until_ms) {
-        const char *pop = pops[nth % ARRAY_COUNT(pops)];
+        const char *pop = (life->is_by_default ? known_pops : pops)[nth % ARRAY_COUNT(pops)];
         bool is_twice = nth >= ARRAY_COUNT(pops);
         char lines[96];
         (void)snprintf(lines, sizeof(lines), "%s%s", pop, is_twice ? pop : "");
@@ -258,11 +284,12 @@ static void crash(struct life *life, struct machine *machine)
     stop(machine);
 }
 
-/* Clients give up a connection that is silent. */
+/* Clients give up a connection that is silent.  Under the default they do so only at a node that
+ * is cut off: a client that leaves a sound node may lose its job. */
 static void fail(struct life *life)
 {
     struct machine *victim = any_node(life);
-    uint64_t kind = prng_below(&life->prng, 4);
+    uint64_t kind = prng_below(&life->prng, life->is_by_default ? 3 : 4);
     life->failed_ms = life->now_ms;
     for (struct job *job = life->jobs; job < life->jobs + JOBS_MAX; job++) {
         job->may_repeat |= job->handed_out_ms + UNSETTLED_MS >= life->now_ms;
@@ -280,7 +307,8 @@ static void fail(struct life *life)
     }
     run_ms(life, 500 + prng_below(&life->prng, 7000));
     for (uint32_t i = 0; i < WORKERS; i++) {
-        if (life->workers[i].owed > 0) {
+        if (life->workers[i].owed > 0 &&
+            (!life->is_by_default || (kind == 2 && life->workers[i].at == victim))) {
             client_drop(&life->workers[i]);
         }
     }
@@ -303,19 +331,21 @@ static void check_all_handed_out(struct life *life)
 }
 
 /* Returns how many jobs were put back and handed out again. */
-static uint32_t live(uint64_t seed, bool is_alone, bool is_tiered)
+static uint32_t live(uint64_t seed, bool is_alone, bool is_tiered, bool is_by_default)
 {
     struct life *life = mem_zalloc(sizeof(*life));
     prng_init(&life->prng, seed);
+    life->is_by_default = is_by_default;
     if (is_alone) {
         struct machine *alone = machine_make(seed);
-        option(alone, "redeliver", "q:*");
+        option(alone, "redeliver", is_by_default ? "" : "q:*");
         option(alone, "appendfsync", "always");
         start(alone);
         life->nodes = (struct several){ .world = alone->world, .count = 1, .machines = { alone } };
     } else {
         life->nodes = several_new(seed, 3);
         CHECK(
+            is_by_default ||
             begins(ASK(life->nodes.first, "CONFIG", "SET", "CLUSTER", "redeliver", "q:*"), "+OK"));
         wait_ms(&life->nodes, 100);
     }
@@ -354,18 +384,29 @@ static uint32_t live(uint64_t seed, bool is_alone, bool is_tiered)
     return twice;
 }
 
-TEST(no_job_is_lost_and_none_runs_twice_without_a_failure)
+static void live_all(bool is_by_default)
 {
     const char *lives = getenv("SIM_LIVES");
-    uint32_t twice = live(1, /* is_alone= */ true, /* is_tiered= */ false);
+    uint32_t twice = live(1, /* is_alone= */ true, /* is_tiered= */ false, is_by_default);
     for (uint64_t seed = 1; seed <= (lives != NULL ? strtoull(lives, NULL, 10) : 2); seed++) {
         if (lives != NULL) {
             printf("seed %" PRIu64 "\n", seed);
         }
         thresholds.travel_cost = seed % 4 < 2 ? 16 : 1 << 20;
-        twice += live(seed, /* is_alone= */ false, /* is_tiered= */ (seed + seed / 4) % 2 == 0);
+        twice += live(seed, /* is_alone= */ false, /* is_tiered= */ (seed + seed / 4) % 2 == 0,
+                      is_by_default);
     }
     CHECK(twice > 0);
+}
+
+TEST(no_job_is_lost_and_none_runs_twice_without_a_failure)
+{
+    live_all(/* is_by_default= */ false);
+}
+
+TEST(so_it_is_for_the_known_queues_with_no_option)
+{
+    live_all(/* is_by_default= */ true);
 }
 
 TEST_MAIN

@@ -24,6 +24,7 @@ static const char sound[] =
     "*Otls-auth-clients=no;*Ochaos=no;*Omaxmemory-policy=noeviction;*Ometrics-port=2;"
     "*Iuptime_in_seconds=100000;*Atimeout=0;*Sreplication-factor=3;*Sgroups=on-demand;*"
     "Sindependent=;"
+    "*Ilists_without_redeliver=0;*Ilists_without_redeliver_patterns=;"
     "*Isecrets_overriding_include=;*Ireplicas_without_room=0;*Inodes_too_small=0;"
     "*Udefault=on #1 ~* +@all;*Ubackup=on #2 %R~* -@all +readout;"
     "*Ushop=on #3 ~shop:* +@all -@dangerous;";
@@ -87,7 +88,11 @@ static const struct {
       "7629mb" },
     { "1Imaxmemory=15e9;1Imaxmemory_used=9e9;", "maxmemory on 1", "mend: The data" },
     { "1Iconnected_clients=60;2Iconnected_clients=60;", "maxclients on 1, 2", "maxclients 200" },
-    { "3Icmdstat_brpop=calls=1;", "redeliver on 1, 2, 3", "SET CLUSTER redeliver" },
+    { "3Icmdstat_brpop=calls=1;", NULL, "" },
+    { "*Oredeliver=none a*;*Ilists_without_redeliver=2;1Ilists_without_redeliver_patterns=b c;"
+      "*Ilists_without_redeliver_patterns=c d\\,;",
+      "redeliver on 1, 2, 3", "`CONFIG SET CLUSTER redeliver \"none a* b c d\\\\,\"`" },
+    { "2Ilists_without_redeliver=1;", "redeliver on 1, 2, 3", "may read all keys" },
     { "*Oredeliver=a*,b*;", "redeliver on 1, 2, 3", "only spaces separate" },
     { "*Omaxmemory-policy=allkeys-lfu;", NULL, "" },
     { "1Omaxmemory-policy=allkeys-lfu;2Icmdstat_blpop=;*Oredeliver=q;", "eviction on 1",
@@ -206,6 +211,7 @@ TEST(the_report_has_no_text_that_is_not_listed)
     struct scene scene;
     scene_begin(&scene,
                 "*Itxn_contended0=key=4711,waits=1;*Ierrorstat_4711=count=1;*Ilater=a4711;"
+                "*Ilists_without_redeliver_patterns=4711;"
                 "*Imaster_host=4711;*Olater-password=4711;*Oredeliver=4711;*Sindependent=4711;"
                 "*Mzone=4711;*U4711=on nopass;*Irecent_requests_spanning=9000;*T4711=9000;"
                 "*Ierrorstat_OOM=count=2;",

@@ -67,7 +67,7 @@ struct waiter {
     bool has_answer;
     struct buffer answer;
     /* Tracks the reply to the blocked client's last attempt to pop, so that a lost element is
-     * redelivered (option `redeliver`).  It may be NULL. */
+     * redelivered.  It may be NULL. */
     struct delivery *delivery;
     /* The pop that waits at the key's leader.  Only a waiter with a single key can have one. */
     struct standing standing;
@@ -611,7 +611,7 @@ static void attempt_begins(struct waiter *waiter, bool is_early)
     conn_info(conn_of(waiter))->is_blocked = false;
 }
 
-/* Begins to track a new attempt to pop for redelivery (option `redeliver`).  It cancels the
+/* Begins to track a new attempt to pop for redelivery.  It cancels the
  * tracking of any earlier attempt, which has popped nothing. */
 static void attempt_deliver(struct waiter *waiter, struct request *attempt)
 {
