@@ -165,7 +165,9 @@ def await_jobs(run):
 
 def parked_jobs(run):
     ask = functools.partial(cluster.ask_until_node, run.system.leader())
-    yield from ask("HVALS", "unacked")
+    for database in range(16):      # Each client of Celery has its own.
+        yield from ask("EVAL", "redis.call('select', ARGV[1]) "
+                       "return redis.call('hvals', 'unacked')", 0, database)
     for registry in ask("KEYS", "rq:failed:*") + ask("KEYS", "rq:wip:*"):
         for job in ask("ZRANGE", registry, 0, -1):
             yield ask("HGET", f"rq:job:{job}", "description") or ""

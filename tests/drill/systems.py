@@ -44,13 +44,13 @@ class Minidb(System, cluster.Quick):
     serves_at_every_node = True
 
     def __init__(self, count, has_celery, has_key_rules, strong_reads=None):
-        families = "bull:* queue:*,queues,unacked* rq:*"
+        families = r"bull:* queue:*,queues celery,celery\x06\x16*,unacked* rq:*"
         self.has_key_rules = has_key_rules
         super().__init__(count, "--chaos", "yes", "--notify-keyspace-events", "K$x",
                          "--close-on-timeout", "yes" if has_celery else "no",
                          *(["--together", families] if has_key_rules else []),
                          *(["--strong-reads", strong_reads] if strong_reads else []),
-                         "--redeliver", "*queue:*", spare=1, groups=1 if count == 3 else 8)
+                         spare=1, groups=1 if count == 3 else 8)
         for node in self.nodes:
             node.name = f"n{node.number}"
             node.data_ports = (node.port, harness.free_port())
