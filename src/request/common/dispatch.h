@@ -140,6 +140,9 @@ struct redelivery {
     uint64_t settle_ms, sweep_ms;
     /* The earliest time of the next check for delivered pops that need no grace period. */
     uint64_t prompt_ms;
+    /* The last value seen of consensus->leadership_changes.  Until `unsteady_ms`, a leader has
+     * lately changed or been slow to answer a pop, so clients may be giving up on this node. */
+    uint64_t leadership_changes, unsteady_ms;
     /* True once a client has used a queue with redelivery whose workers may claim their jobs. */
     bool has_claimers;
     /* True if the last periodic sweep of this node's partitions found records of unacknowledged

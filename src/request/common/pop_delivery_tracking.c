@@ -49,7 +49,7 @@ struct delivery {
     /* The store's timer_ms and consensus->leadership_changes when the pop began. */
     uint64_t began_ms, leadership_changes;
     bool has_answer;
-    /* True if the answer took so long that the leader must have been out of reach. */
+    /* True if the answer was held up by a leader that was out of reach. */
     bool is_answer_late;
     uint32_t count;
     struct record records[];
@@ -196,6 +196,20 @@ static uint64_t now_of(const struct delivery *delivery)
     return delivery->deliveries->dispatch->shard->timer_ms;
 }
 
+/* Judges whether the answer is late.  Less is enough for that if the client is gone already, since
+ * its job cannot run twice.  The pop itself may then be quick, after a wait behind others. */
+static void answer_time(struct delivery *delivery)
+{
+    struct redelivery *redelivery = &delivery->deliveries->dispatch->redelivery;
+    uint64_t took_ms = now_of(delivery) - delivery->began_ms;
+    if (took_ms >= PATIENCE_MS) {
+        redelivery->unsteady_ms = now_of(delivery) + REDELIVER_RENEW_MS;
+    }
+    delivery->is_answer_late =
+        took_ms >= REDELIVER_RENEW_MS ||
+        (conn_is_gone(delivery->receipt.conn) && delivery->began_ms < redelivery->unsteady_ms);
+}
+
 /* Returns true if the reply may carry popped elements, so that its arrival has to be tracked. */
 static bool is_wanted(struct receipt *receipt, const struct reply *reply)
 {
@@ -203,7 +217,7 @@ static bool is_wanted(struct receipt *receipt, const struct reply *reply)
     if (!delivery->has_answer) {
         reply_read(delivery, reply);
     }
-    delivery->is_answer_late = now_of(delivery) >= delivery->began_ms + REDELIVER_RENEW_MS;
+    answer_time(delivery);
     receipt->ignores_subscribers = true;
     for (uint32_t i = 0; i < delivery->count; i++) {
         struct coverage coverage = delivery->records[i].coverage;

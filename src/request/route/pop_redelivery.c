@@ -462,6 +462,11 @@ void redeliver_step(struct dispatch *dispatch)
 {
     struct redelivery *redelivery = &dispatch->redelivery;
     uint64_t now_ms = dispatch->shard->timer_ms;
+    if (UNLIKELY(redelivery->leadership_changes !=
+                 dispatch->shard->consensus->leadership_changes)) {
+        redelivery->leadership_changes = dispatch->shard->consensus->leadership_changes;
+        redelivery->unsteady_ms = now_ms + REDELIVER_RENEW_MS;
+    }
     bool is_prompt_due = now_ms >= redelivery->prompt_ms && deliveries_have_prompt(dispatch);
     if (LIKELY(now_ms < redelivery->settle_ms && now_ms < redelivery->sweep_ms &&
                !redelivery->has_probed && !is_prompt_due)) {

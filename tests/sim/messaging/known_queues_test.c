@@ -137,6 +137,7 @@ static int64_t returned_after_leaving(const char *patterns, const char *key, enu
     struct machine *at = scene.nodes.first;
     struct sim_client *worker = client_at(&scene, at, "PING\r\n");
     CHECK_EQ(ask_about(&scene, "RPUSH", key, "job"), 1);
+    run_ms(&scene, REDELIVER_RENEW_MS); /* The first election is long over then. */
     if (how == CLOSES_AT_ONCE || how == IS_KILLED) {
         sim_world_options(scene.nodes.world)->sync_ns = 100 * (uint64_t)MS;
     } else {
@@ -191,6 +192,26 @@ TEST(a_client_that_gives_up_on_a_node_without_a_leader_loses_no_job)
         CHECK_EQ(count_of(&scene, "LLEN queue:a\r\n"), 1);
         scene_free(&scene);
     }
+}
+
+/* The client is gone before the answer, so it cannot have the job. */
+TEST(nor_does_one_that_gives_up_soon_after_an_election)
+{
+    struct scene scene = scene_of("");
+    struct machine *at = scene.nodes.first;
+    struct sim_client *worker = client_at(&scene, at, "RPUSH queue:a job\r\n");
+    run_ms(&scene, REDELIVER_RENEW_MS);
+    (void)call(&scene, scene.nodes.leader->client, "FAILOVER\r\n");
+    run_ms(&scene, 500);
+    sim_world_options(scene.nodes.world)->sync_ns = 100 * (uint64_t)MS;
+    say(worker, "LPOP queue:a\r\n");
+    run_ms(&scene, 30);
+    hang_up(&scene, worker);
+    run_ms(&scene, 1000);
+    CHECK_EQ(count_of(&scene, "LLEN queue:a\r\n"), 0);
+    run_ms(&scene, BACK_MS);
+    CHECK_EQ(count_of(&scene, "LLEN queue:a\r\n"), 1);
+    scene_free(&scene);
 }
 
 TEST(a_stop_returns_a_job_that_has_not_arrived)
