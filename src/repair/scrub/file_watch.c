@@ -129,6 +129,10 @@ static const char *displacement_of(const struct file_watch *watch, enum io_place
     if (place == IO_PLACE_OTHER) {
         return "the path of the data directory leads to another directory";
     }
+    if (place == IO_PLACE_SUCCESSOR && needed_files_have_meta(&watch->needed)) {
+        /* It may be a backup that is meant for the next start. */
+        return "a directory with other data has taken the place of the data directory";
+    }
     return needed_files_are_foreign(&watch->needed)
                ? "the data directory holds a meta file of another node"
                : NULL;
@@ -172,7 +176,9 @@ static void on_locked(struct file_watch *watch)
     }
     log_event(watch->scrub->mend.snapshots->log, LOG_WARN, "lock_renewed", LOG_SELDOM,
               error < 0 ? LOG_ERRNO("error", error) : LOG_SKIP);
-    if (watch->displaced == NULL) {
+    if (error < 0 && watch->lock->takes_directory) {
+        watch->displaced = "the node cannot write to the new data directory";
+    } else if (watch->displaced == NULL) {
         judge_files(watch);
     } else if (error == 0) {
         file_watch_ask(watch);

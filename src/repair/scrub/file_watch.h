@@ -12,8 +12,8 @@
  *   the directory     is `displaced` while its path leads elsewhere, or nowhere
  *
  * The watch never makes a directory, and never moves into another one while its own exists: the
- * path may lead to the mount point of an absent volume.  It takes over only a directory that
- * somebody has made in place of the deleted one, on the same file system.
+ * path may lead to the mount point of an absent volume.  It takes over only a directory without
+ * data that somebody has made in place of the deleted one, on the same file system.
  *
  * A zeroed struct is the watch of a node without files, and does nothing.
  *

@@ -304,6 +304,16 @@ enum needed_verdict needed_files_judge(struct needed_files *needed, uint32_t i,
     return was_known ? NEEDED_CHANGED : NEEDED_FINE;
 }
 
+bool needed_files_have_meta(const struct needed_files *needed)
+{
+    for (unsigned i = 0; i < DATA_DIR_COPIES; i++) {
+        if (needed->items[i].size > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool needed_files_are_foreign(const struct needed_files *needed)
 {
     for (unsigned i = 0; i < DATA_DIR_COPIES; i++) {

@@ -122,6 +122,8 @@ class Standalone(harness.TestCase):
 
     def test_touching_the_files_is_no_damage(self):
         server = self.filled()
+        (data_of(server) / "lock").unlink()
+        await_log(server, "event=lock_renewed")     # That look has noted the files' times.
         for path in data_of(server).iterdir():
             os.utime(path)
         self.assertEqual(server.stop(), 0)
@@ -155,6 +157,38 @@ class Standalone(harness.TestCase):
         self.assertEqual(sorted(data.iterdir()), before)
         shutil.rmtree(data)
         away.rename(data)
+        self.check_restart(server)
+
+    def test_a_backup_that_is_moved_into_place_is_kept(self):
+        server = self.filled()
+        data, backup = data_of(server), data_of(server).with_name("backup")
+        server.stop()
+        shutil.copytree(data, backup)
+        server.start()
+        self.assertEqual(server.command("FLUSHALL"), b"OK")
+        shutil.rmtree(data)
+        backup.rename(data)
+        self.assertEqual(server.stop(), 1)
+        self.check_restart(server)
+
+    @harness.needs("setpriv")
+    def test_a_new_directory_that_the_node_may_not_use(self):
+        class Plain(harness.Server):
+            def command_line(self):
+                drop = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"]
+                return drop * (os.geteuid() == 0) + super().command_line()
+
+        server = self.enterContext(Plain(*OPTIONS))
+        self.written = 0
+        self.write(server, 5)
+        server.process.send_signal(signal.SIGSTOP)
+        shutil.rmtree(data_of(server))
+        data_of(server).mkdir(0)
+        server.process.send_signal(signal.SIGCONT)
+        self.check_refusal(server)
+        data_of(server).chmod(0o700)
+        await_mended(server)
+        server.kill()
         self.check_restart(server)
 
     def test_a_deleted_lock_file_lets_nobody_in(self):
