@@ -53,7 +53,10 @@ void second_votes_note(const struct cluster *cluster, const struct replica *repl
         }
         bool is_there =
             node->is_ready && has_just_answered(cluster->consensus, replica, node->node);
-        if (!is_there && intake_verdict_of(cluster, node->node, replica->group) != INTAKE_REFUSED) {
+        /* With more nodes, another one may take a group for which this one has no room. */
+        bool is_excused = cluster->members.count >= MEMBERS_SAFE &&
+                          intake_verdict_of(cluster, node->node, replica->group) == INTAKE_REFUSED;
+        if (!is_there && !is_excused) {
             node_set_add(&votes->behind, place_of(cluster, node));
         }
         if (replica->group != GROUP_META) {

@@ -23,7 +23,7 @@ struct replica;
 
 /* The nodes that groups with one voter wait for, by their places in the list of members. */
 struct second_votes {
-    /* These have yet to catch up in some group for which they have room. */
+    /* These have yet to catch up in some group that needs them. */
     struct node_set behind;
     /* These have yet to vote in some data group. */
     struct node_set awaited;

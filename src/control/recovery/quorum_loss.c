@@ -7,6 +7,7 @@
 #include "control/recovery/quorum_loss.h"
 
 #include "base/assert.h"
+#include "base/compare.h"
 #include "base/endian.h"
 #include "base/features.h"
 #include "base/mem.h"
@@ -393,8 +394,8 @@ static uint32_t voters_certain(struct cluster *cluster, const struct replica *re
 {
     const struct placement *placement = &cluster_targets(cluster)->placement;
     uint64_t config_index = 0;
-    (void)raft_config(replica->raft, &config_index);
-    bool is_in_doubt = placement->members_count < MEMBERS_SAFE &&
+    const struct raft_config *config = raft_config(replica->raft, &config_index);
+    bool is_in_doubt = min_u64(placement->members_count, config->members_count) < MEMBERS_SAFE &&
                        (config_index > replica->commit_index || is_list_changing(cluster));
     return members_vote_as_placed(placement, cluster->meta.cluster_version) && !is_in_doubt
                ? placement->replicas_count

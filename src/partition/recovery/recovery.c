@@ -616,13 +616,17 @@ static void leave_gap_to_snapshots(struct recovery *recovery)
     }
 }
 
-/* A member without any log gets everything from a majority of others; the next start sees that its
+/* A member without any log gets everything from the other voters; the next start sees that its
  * log begins late.  Not one that has begun a new cluster: its snapshots may say that it votes
  * alone. */
 static bool begin_without_log(struct recovery *recovery)
 {
     const struct recovery_member *member = &recovery->member;
-    if (!recovery->is_clustered || member->members.count < 3 || recovery->options->refounds ||
+    const struct raft_config *config = &member->members.config;
+    bool is_one_of_two =
+        raft_config_is_voter(config, member->self) && !raft_config_is_alone(config, member->self);
+    bool has_peers = member->members.count >= MEMBERS_SAFE || is_one_of_two;
+    if (!recovery->is_clustered || !has_peers || recovery->options->refounds ||
         recovery->options->meta->refounded_sequence != 0) {
         return false;
     }

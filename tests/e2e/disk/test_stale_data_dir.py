@@ -332,6 +332,21 @@ class Copies(harness.TestCase):
             nodes.wait_settled()
             self.assertEqual(missing(nodes[1], keys), [])
 
+    def test_one_of_two_voters_without_its_log(self):
+        with cluster.Quick(2, "--partitions", "16") as nodes:
+            keys = write(nodes[0], "key", 500)
+            nodes[0].stop()
+            for name in os.listdir(nodes[0].directory):
+                if name.endswith(".log"):
+                    os.unlink(os.path.join(nodes[0].directory, name))
+            nodes[0].start(wait=False)
+            await_true("n2 notices", lambda: "event=copies_wait" in nodes[1].log())
+            self.assertEqual(cluster.ask_until_node(nodes[1], "CLUSTER", "RECOVER", "n1")[:2],
+                             ["complete", 16])
+            await_true("it is admitted", lambda: "event=admitted" in nodes[0].log())
+            nodes.wait_settled()
+            self.assertEqual(missing(nodes[0], keys), [])
+
     def test_one_of_two_replicas_is_lost(self):
         with cluster.Quick(3, "--replication-factor", "2", "--partitions", "16",
                            is_steady=True) as nodes:

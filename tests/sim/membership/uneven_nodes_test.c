@@ -370,6 +370,17 @@ TEST(a_small_node_gets_no_share_at_a_join_or_a_split)
     ends_well(&sized);
 }
 
+TEST(a_second_node_that_is_too_small_votes_in_no_group)
+{
+    struct sized sized = filled(1, 60, split);
+    (void)sized_add(&sized, LIMIT / 2);
+    write_for(&sized, 8000);
+    CHECK_EQ(groups_short_of(&sized, 2), 32);
+    many_crash(sized.many, 1, /* power_loss= */ true);
+    write_for(&sized, 3000);
+    ends_well(&sized);
+}
+
 TEST(a_second_voter_does_not_wait_for_a_third_that_lacks_room)
 {
     struct sized sized = filled(2, 60, on_demand);
