@@ -9,7 +9,7 @@
 
 #include <stdint.h>
 
-#define REDELIVER_EXAMPLE "redeliver \"queue:* celery*\""
+#define REDELIVER_EXAMPLE "redeliver \"mail* shop:queue:*\""
 /* Under this name, CONFIG SET accepts unvalidated patterns for `redeliver`, the option that names
  * the queues whose undelivered pops are put back.  Releases up to 0.7.0 did not validate them, and
  * a restore or a standby cluster must be able to copy the patterns that those stored. */

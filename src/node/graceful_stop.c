@@ -140,7 +140,7 @@ void node_stop(struct node *node)
     if (node->cluster.is_stopping) {
         return;
     }
-    node->cluster.is_stopping = true;
+    node->cluster.is_stopping = node->dispatch.redelivery.is_stopping = true;
     node->stop.wall_ms = io_wall_ms(node->io);
     bool serves = node->is_serving && node->loading == NULL;
     /* After CLUSTER MEET the process continues as a joining node, and has to stay empty, so it
@@ -219,7 +219,8 @@ static bool may_be_needed(struct node *node, uint64_t waited_ms)
  * new master. */
 static bool has_answered(struct node *node)
 {
-    if ((node->stop.waits_snapshot && node->snapshots.is_running && !lost_files_hold_log(node)) ||
+    bool may_save = node->shard.files != FILES_DISPLACED;
+    if ((node->stop.waits_snapshot && node->snapshots.is_running && may_save) ||
         node->stop.stage == STOP_JOBS || node->stop.stage == STOP_TRANSACTIONS) {
         return false;
     }

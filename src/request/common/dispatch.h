@@ -145,6 +145,8 @@ struct redelivery {
     uint64_t leadership_changes, unsteady_ms;
     /* True once a client has used a queue with redelivery whose workers may claim their jobs. */
     bool has_claimers;
+    /* True from the first stage of the node's stop on. */
+    bool is_stopping;
     /* True if the last periodic sweep of this node's partitions found records of unacknowledged
      * pops. */
     bool has_records;

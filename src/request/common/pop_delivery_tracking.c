@@ -239,7 +239,7 @@ static bool has_failed_client(const struct delivery *delivery)
     bool has_lost_leader =
         delivery->leadership_changes != dispatch->shard->consensus->leadership_changes &&
         now_of(delivery) >= delivery->began_ms + PATIENCE_MS;
-    return has_lost_leader || delivery->is_answer_late || server_is_stopping(dispatch->server) ||
+    return has_lost_leader || delivery->is_answer_late || dispatch->redelivery.is_stopping ||
            receipt_is_doubted(&delivery->receipt);
 }
 

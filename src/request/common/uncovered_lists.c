@@ -12,14 +12,19 @@ static struct slice name_of(const struct uncovered_list *list)
     return slice_make(list->name, list->size);
 }
 
+static bool ends_in(struct slice name, const char *suffix)
+{
+    size_t size = strlen(suffix);
+    return name.size >= size && memcmp(name.data + name.size - size, suffix, size) == 0;
+}
+
 /* Returns true for a list that is known to hold no jobs: Laravel waits for one only to be woken,
- * and `minidb-cli verify` has one for each run. */
+ * Celery for its workers' answers, and `minidb-cli verify` has one for each run. */
 static bool holds_no_jobs(struct slice bare)
 {
-    static const char suffix[] = ":notify";
-    size_t size = sizeof(suffix) - 1;
-    return slice_begins(bare, "minidb-verify:") ||
-           (bare.size >= size && memcmp(bare.data + bare.size - size, suffix, size) == 0);
+    bare.size -= coverage_priority_size(bare);
+    return slice_begins(bare, "minidb-verify:") || ends_in(bare, ":notify") ||
+           ends_in(bare, ".pidbox");
 }
 
 void uncovered_lists_note(struct uncovered_lists *lists, struct slice bare, bool is_covered)

@@ -87,7 +87,7 @@ class Slips(Case):
         for port, *scope in (lone,), (pair, "CLUSTER"):
             for wrong in slip, "a;b", "'a b'", "a\tb", "a[b", "a\\":
                 self.assertRegex(ask(port, "CONFIG", "SET", *scope, "redeliver", wrong),
-                                 r'^-ERR .*; for example: redeliver "queue:\* celery\*"$')
+                                 r'^-ERR .*; for example: redeliver "mail\* shop:queue:\*"$')
             self.assertEqual(setting(port, "redeliver"), "")
             self.assertEqual(ask(port, "CONFIG", "SET", *scope, "redeliver", r"a\,b [,]"), b"OK")
 

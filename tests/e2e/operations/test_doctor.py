@@ -79,7 +79,7 @@ class OneNode(Case):
     def test_the_line_for_redeliver_covers_the_lists_that_clients_wait_for(self):
         self.start("--redeliver", "old*")
         for name in ("queue:a", "celery", "celery\x06\x163", "older", "queues:a:notify",
-                     "minidb-verify:1:queue:0"):
+                     "minidb-verify:1:queue:0", "0f3a.reply.celery.pidbox\x06\x163"):
             self.node.command("BRPOP", name, "0.001")
         self.assertEqual(self.found("redeliver"), [])
         self.node.command("BLPOP", "mail", "mail\x06\x163", "mail\x06\x166", 'a "b",*', "none",

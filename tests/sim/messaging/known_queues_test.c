@@ -216,18 +216,30 @@ TEST(nor_does_one_that_gives_up_soon_after_an_election)
 
 TEST(a_stop_returns_a_job_that_has_not_arrived)
 {
-    struct scene scene = scene_of("");
-    struct sim_client *worker =
-        client_at(&scene, scene.nodes.first, "RPUSH queue:a one two\r\nLPOP queue:a\r\n");
-    cut_clients(scene.nodes.first, true);
-    say(worker, "LPOP queue:a\r\n");
-    run_ms(&scene, 30);
-    begin_stop(scene.nodes.first);
-    run_ms(&scene, 3 * (uint64_t)BACK_MS);
-    CHECK(scene.stopped == scene.nodes.first);
-    CHECK(begins(call(&scene, scene.nodes.second->client, "LRANGE queue:a 0 -1\r\n"),
-                 "*1\r\n$3\r\ntwo"));
-    scene_free(&scene);
+    for (uint32_t leaves = 0; leaves < 2; leaves++) {
+        struct scene scene = scene_of("");
+        struct sim_client *worker =
+            client_at(&scene, scene.nodes.first, "RPUSH queue:a one two\r\nLPOP queue:a\r\n");
+        run_ms(&scene, REDELIVER_RENEW_MS); /* The first election is long over then. */
+        if (leaves) {
+            sim_world_options(scene.nodes.world)->sync_ns = 100 * (uint64_t)MS;
+        } else {
+            cut_clients(scene.nodes.first, true);
+        }
+        say(worker, "LPOP queue:a\r\n");
+        run_ms(&scene, 30);
+        begin_stop(scene.nodes.first);
+        if (leaves) {
+            hang_up(&scene, worker);
+            run_ms(&scene, 300);
+            sim_world_options(scene.nodes.world)->sync_ns = MS;
+        }
+        run_ms(&scene, 3 * (uint64_t)BACK_MS);
+        CHECK(scene.stopped == scene.nodes.first);
+        CHECK(begins(call(&scene, scene.nodes.second->client, "LRANGE queue:a 0 -1\r\n"),
+                     "*1\r\n$3\r\ntwo"));
+        scene_free(&scene);
+    }
 }
 
 /* Only Celery drops a job when its subscription ends. */
