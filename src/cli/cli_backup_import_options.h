@@ -32,6 +32,8 @@ struct cli_move_options {
     /* The databases to copy. */
     struct database_set databases;
     bool skips_compare;
+    /* --resume: continue an interrupted run even if clients may have written since. */
+    bool resumes;
     /* --local: back up one node's own copy of the data, which may be stale. */
     bool is_local;
     /* --follow: keep copying the changes of the running source until Ctrl-C. */

@@ -14,6 +14,9 @@
 
 enum { SAVE_MS = 1000, SHOW_KEYS = 1024 };
 
+/* After so long a pause, clients may have begun to use the target of an interrupted run. */
+enum { PAUSE_MS_MAX = 15 * 60000 };
+
 /* Limits for the witness key, by which a resumed run checks that the cluster was not emptied.  It
  * must be small enough to be surely imported, and have no fields that expire. */
 enum { WITNESS_BYTES_MAX = 64 << 10, FORM_FIELDS_FIRST = 22 };
@@ -63,6 +66,28 @@ static bool still_there(struct import *import)
     }
     return import->resume.database < cli_load_databases(&import->load) &&
            ask_number(import, import->resume.database, args, 2) > 0;
+}
+
+/* Returns false with import->error set if going on with an interrupted run could overwrite or
+ * delete what clients have written since.  --replace allows that, unless the clients have been told
+ * to switch over: then the source is the older side. */
+static bool may_go_on(struct import *import)
+{
+    const struct cli_move_options *options = import->options;
+    uint64_t now_ms = cli_wall_ms();
+    uint64_t then_ms = import->resume.found_wall_ms;
+    bool is_late = (now_ms > then_ms ? now_ms - then_ms : then_ms - now_ms) > PAUSE_MS_MAX;
+    bool is_at_risk = options->existing == CLI_EXISTING_NONE
+                          ? import->is_resumed && (is_late || import->resume.was_ready)
+                          : import->resume.was_ready;
+    if (options->resumes || !is_at_risk || !has_any_key(import)) {
+        return true;
+    }
+    return cli_fail(&import->error,
+                    "an earlier run stopped %s, and going on would destroy what clients have "
+                    "written to the cluster since; if none has, add --resume",
+                    import->resume.was_ready ? "when clients could switch over"
+                                             : "over 15 minutes ago");
 }
 
 static bool has_no_match(struct import *import, uint32_t database)
@@ -176,10 +201,11 @@ bool import_begin(struct import *import, uint64_t source)
                    import->options->follows ? " follows" : "");
     struct cli_resume *resume = &import->resume;
     if (cli_resume_open(resume, from, to, source)) {
+        resume->was_ready &= import->options->follows;
         import->is_resumed = still_there(import);
         import->owns_all = import->is_resumed && resume->key.size > 0 &&
                            import->options->existing == CLI_EXISTING_NONE;
-        if (import->error.size > 0) {
+        if (import->error.size > 0 || !may_go_on(import)) {
             return false;
         }
         if (!import->is_resumed) {
@@ -187,6 +213,7 @@ bool import_begin(struct import *import, uint64_t source)
             resume->part = 0;
             resume->position = 0;
             resume->key.size = 0;
+            resume->was_ready = false;
         } else if (import->options->follows) {
             printf("goes on: all keys are copied again, as nobody has followed meanwhile\n");
         } else {
@@ -386,10 +413,11 @@ int import_end(struct import *import, bool is_good)
     headroom_return(&import->headroom, &import->load);
     if (!is_good) {
         bool has_begun = load->written + load->kept > 0;
+        const char *advice = import->resume.was_ready
+                                 ? "; unless clients have switched over, go on with --resume"
+                                 : "; the same command goes on from here";
         (void)fprintf(stderr, "minidb-cli: %.*s%s\n", (int)import->error.size, import->error.data,
-                      has_begun && import->resume.path[0] != '\0'
-                          ? "; the same command goes on from here"
-                          : "");
+                      has_begun && import->resume.path[0] != '\0' ? advice : "");
     } else {
         if (load->kept > 0) {
             printf("kept: %" PRIu64 " keys that existed\n", load->kept);

@@ -587,6 +587,8 @@ bool follow_run(struct redis *redis)
         follow_note(redis);
     follow->was_ready = is_good;
     if (is_good) {
+        import->resume.was_ready = true;
+        import_save(import, 0, 0);
         /* Report what was not imported now, while the user can still call off the switch-over. */
         (void)import_say_left(import);
     }

@@ -45,29 +45,33 @@ static bool path_make(struct cli_resume *resume, const char *from, const char *t
     return true;
 }
 
-/* Parses a state file: "minidb import 3", the numeric fields of struct cli_resume, and its `key`,
- * preceded by the key's size.  Version 2 of the format lacks module_keys. */
+/* Parses a state file: "minidb import 4", the numeric fields of struct cli_resume, and its `key`,
+ * preceded by the key's size.  Version 2 of the format lacks module_keys, and versions 2 and 3
+ * lack was_ready. */
 static bool parse(struct slice rest, struct cli_resume *out)
 {
     uint64_t version = 0;
     uint64_t database = 0;
     uint64_t key_size = 0;
+    uint64_t was_ready = 1;
     struct slice head = slice_from("minidb import ");
     if (rest.size < head.size || memcmp(rest.data, head.data, head.size) != 0) {
         return false;
     }
     rest = slice_make(rest.data + head.size, rest.size - head.size);
-    bool is_good = cli_number_next(&rest, &version) &&
-                   (version == 2 || (version == 3 && cli_number_next(&rest, &out->module_keys))) &&
+    bool is_good = cli_number_next(&rest, &version) && version >= 2 && version <= 4 &&
+                   (version < 3 || cli_number_next(&rest, &out->module_keys)) &&
                    cli_number_next(&rest, &out->source) && cli_number_next(&rest, &out->part) &&
                    cli_number_next(&rest, &out->position) &&
                    cli_number_next(&rest, &out->written) && cli_number_next(&rest, &out->kept) &&
                    cli_number_next(&rest, &out->expired) && cli_number_next(&rest, &out->refused) &&
+                   (version < 4 || cli_number_next(&rest, &was_ready)) &&
                    cli_number_next(&rest, &database) && cli_number_next(&rest, &key_size) &&
                    key_size == rest.size && key_size <= RESUME_KEY_BYTES_MAX &&
                    database < DATABASES_MAX;
     if (is_good) {
         out->database = (uint32_t)database;
+        out->was_ready = was_ready != 0;
         buffer_append_slice(&out->key, rest);
     }
     return is_good;
@@ -82,8 +86,10 @@ bool cli_resume_open(struct cli_resume *resume, const char *from, const char *to
         return false;
     }
     size_t size = fread(text, 1, sizeof(text), file);
-    (void)fclose(file);
     struct cli_resume found = { 0 };
+    struct stat about;
+    found.found_wall_ms = fstat(fileno(file), &about) == 0 ? (uint64_t)about.st_mtime * 1000 : 0;
+    (void)fclose(file);
     bool is_good = parse(slice_make(text, size), &found) && found.source == source;
     if (is_good) {
         memcpy(found.path, resume->path, sizeof(found.path));
@@ -103,12 +109,11 @@ void cli_resume_save(struct cli_resume *resume)
     if (file != NULL) {
         size_t key_size = resume->key.size;
         ASSERT(key_size <= RESUME_KEY_BYTES_MAX);
-        const uint64_t numbers[] = { resume->module_keys, resume->source,
-                                     resume->part,        resume->position,
-                                     resume->written,     resume->kept,
-                                     resume->expired,     resume->refused,
+        const uint64_t numbers[] = { resume->module_keys, resume->source,  resume->part,
+                                     resume->position,    resume->written, resume->kept,
+                                     resume->expired,     resume->refused, resume->was_ready,
                                      resume->database,    key_size };
-        (void)fputs("minidb import 3\n", file);
+        (void)fputs("minidb import 4\n", file);
         for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) {
             (void)fprintf(file, "%" PRIu64 "\n", numbers[i]);
         }
@@ -121,6 +126,8 @@ void cli_resume_save(struct cli_resume *resume)
         (void)fprintf(stderr,
                       "minidb-cli: %s cannot be written: an interrupted run will begin anew\n",
                       resume->path);
+        /* An older state would not tell that the clients may have switched over. */
+        cli_resume_remove(resume);
         resume->path[0] = '\0';
     }
 }

@@ -35,6 +35,10 @@ struct cli_resume {
      * emptied.  It is owned by this struct. */
     struct buffer key;
     uint64_t saved_ms;
+    /* `import --follow` has told the user to switch the clients over, or may have. */
+    bool was_ready;
+    /* When the state that cli_resume_open has found was saved, by the wall clock. */
+    uint64_t found_wall_ms;
 };
 
 /* Loads the saved state for importing `from` into `to`.  Returns true if an interrupted import of

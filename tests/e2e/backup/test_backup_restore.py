@@ -358,6 +358,21 @@ class Interrupted(harness.TestCase):
             self.assertIn("goes on behind the first", out)
             self.check(server.port)
 
+    def test_after_a_long_pause_it_goes_on_only_if_told(self):
+        earlier, last = states(), f"key{self.KEYS - 1}"
+        with harness.Server() as server:
+            server.command("ACL", "SETUSER", "default", "resetkeys", "~key?", "~key??", "~key???")
+            self.assertIn("NOPERM", run(server.port, "import", self.file)[2])
+            server.command("ACL", "SETUSER", "default", "allkeys")
+            server.command("SET", last, "new")
+            saved, = states() - earlier
+            os.utime(saved, (time.time() - 3600,) * 2)
+            status, _, err = run(server.port, "import", self.file)
+            self.assertEqual((status, server.command("GET", last)), (1, b"new"))
+            self.assertIn("add --resume", err)
+            self.assertIn("goes on behind", run(server.port, "import", "--resume", self.file)[1])
+            self.check(server.port)
+
     def begins_anew_after_a_flush(self, keys, others):
         file = os.path.join(self.directory, "long-key.rdb")
         allowance, earlier = 300 * (len(keys[-1]) + 150), states()

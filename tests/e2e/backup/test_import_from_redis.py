@@ -888,7 +888,8 @@ class Access(Case):
                 process.kill()
                 process.wait()
                 send(self.old.port, lines("ACL DELUSER shop; ACL SETUSER admin resetpass >new"))
-                self.stop(self.follow(self.old, "--with-users", *options, port=self.target.port))
+                self.stop(self.follow(self.old, "--with-users", "--resume", *options,
+                                      port=self.target.port))
                 self.assertEqual([self.logs_in(*login) for login in lines(
                     "shop shop-secret; admin old-secret; admin new")], [False, False, True])
 
@@ -1115,8 +1116,22 @@ class Following(Case):
         process.kill()
         process.wait()
         send(source.port, lines("DEL a b; SET d 1"))
-        self.stop(self.follow(source))
+        self.stop(self.follow(source, "--resume"))
         self.assertEqual(state(NODE.port), state(source.port))
+
+    def test_same_command_spares_what_was_written_after_the_switch(self):
+        for options, writes in (([], "SET a new; SET order 1"), (["--replace"], "SET a new"),
+                                (["--replace"], "DEL a; SET order 1")):
+            with self.subTest(writes), Source(self.name) as source:
+                NODE.command("FLUSHALL")
+                source.command("SET", "a", "old")
+                process = self.follow(source, *options)
+                process.send_signal(signal.SIGHUP)
+                self.assertIn("--resume", process.communicate(timeout=harness.WAIT_S)[1])
+                send(NODE.port, lines(writes))
+                written = state(NODE.port)
+                self.fails("add --resume", "import", "--follow", *options, source.address)
+                self.assertEqual(state(NODE.port), written)
 
     def test_it_deletes_nothing_in_a_cluster_that_was_filled_anew(self):
         for expiry in "", "PXAT FAR":   # by a key that expires it cannot know the cluster again
@@ -1128,7 +1143,8 @@ class Following(Case):
                 process.wait()
                 send(NODE.port, lines("FLUSHALL; SET mine 1"))
                 if expiry:
-                    self.assertIn("1 are not in the source", self.stop(self.follow(source), 1))
+                    self.assertIn("1 are not in the source",
+                                  self.stop(self.follow(source, "--resume"), 1))
                 else:
                     self.fails("has 1 keys already", "import", "--follow", source.address)
                 self.assertEqual(NODE.command("GET", "mine"), b"1")

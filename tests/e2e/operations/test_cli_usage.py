@@ -30,7 +30,7 @@ CONNECT = options("-h 127.0.0.1, --host 127.0.0.1, -p {port}, --port {port}, -s 
 STYLES = "--json, --csv, --raw, --no-raw"
 SCAN = "-n 3, -i 1, --pattern x*, --count 5"
 LOAD = ("--replace, --keep, --databases 3, --no-compare, --skip-functions, --skip-module-data, "
-        "--with-users, --with-settings")
+        "--with-users, --with-settings, --resume")
 SOURCE = ", ".join(f"--source-{option}" for option in (*TLS, "user name", "pass word"))
 LIVE = f"{LOAD}, {SOURCE}, --one-node, --follow"
 FOLLOWED = options(LIVE, "--standby, --new-source 0123abcd") - {"--keep"}
