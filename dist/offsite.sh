@@ -3,7 +3,7 @@
 #
 # Each source has a folder of its own there, which is a continuous backup again.  So another cluster
 # neither mixes with a copy nor makes it old.  A round compares names and sizes, and remembers
-# nothing: it may be interrupted anywhere, and may run beside another one.
+# only --retain: it may be interrupted anywhere, and may run beside another one.
 #
 #   - Files of a backup only grow, so none is replaced by a shorter one.
 #   - The open increment goes after the finished ones, and a manifest after the rest of its base.
@@ -20,7 +20,8 @@ usage: minidb-offsite [OPTION ...] DIR REMOTE:PATH
 
 Copies the continuous backup in DIR to a remote of rclone, into a folder for each source.
 
-  --retain TIME        how far back the copy restores, if further than DIR (7d)
+  --retain TIME        how far back the copy restores, if further than DIR; m is minutes
+                       (as before, at first 7d)
   --every SECONDS      goes on, with such a pause between rounds
   --metrics-file FILE  tells Prometheus there when the copy was last up to date
 
@@ -41,6 +42,7 @@ refuse() {
 NAME='[0-9]{8}T[0-9]{6}\.[0-9]{3}Z\.(aof|aof\.open|base/[^ ]+)'
 PAUSE_S=20 # between copies of the changes while a base is uploaded, without --every
 GAP_S=120  # increments are at most a minute long; of a longer gap between them so much counts
+WEEK_S=604800 # the default of --retain, and how long a much shorter one waits at most
 SLOWEST=131072 # bytes a second at which the upload of one file is still taken to get on
 
 # ── what there is ────────────────────────────────────────────────────────────────────────────────
@@ -85,11 +87,12 @@ rclone() {
         RCLONE_AZUREBLOB_NO_CHECK_CONTAINER=true command rclone "$@" --retries 1 </dev/null
 }
 
-# Writes "NAME SIZE" for each file of a source's folder into $work/there.
+# Writes "NAME SIZE" for each file of a source's folder into $work/there, and of those and
+# all others into $work/listed.
 list() { # SOURCE
     local status=0
     rclone lsf --recursive --files-only --fast-list --format ps --separator ' ' "$remote$1" \
-        2>"$work/why" | files_pick >"$work/there" || status=$?
+        2>"$work/why" | tee "$work/listed" | files_pick >"$work/there" || status=$?
     if [ $status = 3 ]; then
         # The folder is missing, and perhaps the bucket.  The upload shows whether that matters.
         command rclone mkdir "$remote$1" --retries 1 </dev/null || true
@@ -101,16 +104,44 @@ list() { # SOURCE
 
 # ── what is to be done ───────────────────────────────────────────────────────────────────────────
 
+# A folder remembers --retain in the name of a file, retain-SECONDS, which the listing shows anyway.
+# A much shorter one may be a slip, so retain-SECONDS-until-TIME keeps the earlier one for a while.
+# Sets `retain_s`, and prints the lines of the plan that bring those files up to date.
+retention_plan() {
+    local name period end now kept=0 held=0
+    now=$(date +%s)
+    while read -r name; do
+        IFS=- read -r _ period _ end <<<"$name"
+        if [ -n "$end" ] && ((now < end && period > asked_s)); then
+            ((held > period)) || held=$period
+        elif [ -z "$end" ] && ((asked_s == 0 || asked_s == period)); then
+            ((kept > period)) || kept=$period
+        else
+            echo "needless $name"
+            if [ -z "$end" ] && ((asked_s < period / 2)); then
+                echo "mark $name-until-$((now + (period < WEEK_S ? period : WEEK_S)))"
+                ((held > period)) || held=$period
+            fi
+        fi
+    done < <(sed -nE 's/^(retain-[1-9][0-9]*(-until-[1-9][0-9]*)?) [0-9]+$/\1/p' "$work/listed")
+    ((asked_s == 0 || kept != 0)) || echo "mark retain-$asked_s"
+    retain_s=$((asked_s ? asked_s : kept ? kept : WEEK_S))
+    ((retain_s > held)) || retain_s=$held
+}
+
 # Writes lines "KIND NAME" into $work/SOURCE.plan:
 #
 #   finished, open    an increment to send
 #   lacking           a file of a base to send, and its size
-#   old, needless     a base and an increment to remove, once all bases have arrived
+#   mark              a file that remembers --retain
+#   old, needless     a base and another file to remove, once all bases have arrived
 #
 # The newest base that is older than --retain stays, with the increment in which it began and all
 # that follows.  So does all that the directory has.  It has to be that old both by the clock and by
 # the increments that follow it, to which a clock that jumps adds next to nothing.
 plan() { # SOURCE
+    local retain_s
+    retention_plan >"$work/$1.plan"
     awk -v source="$1" -v retain="$retain_s" -v gap="$GAP_S" \
         -v limit="$(date -u -d "-$retain_s seconds" +%Y%m%dT%H%M%S.%3NZ)" '
         function id(name) { return substr(name, 1, 20) }
@@ -172,7 +203,7 @@ plan() { # SOURCE
                 if (theirs[i] !~ /\//) first = id(theirs[i])
             }
             for (i = 1; i <= theirs_count; i++) plan_removal(theirs[i])
-        }' "$work/there" "$work/here" | uniq >"$work/$1.plan"
+        }' "$work/there" "$work/here" | uniq >>"$work/$1.plan"
 }
 
 planned() { sed -n "s/^$2 //p" "$work/$1.plan"; } # SOURCE KIND
@@ -207,6 +238,18 @@ bases_send() { # SOURCE/BASE...
         echo "$remote$base: the base has arrived"
     done
     return $status
+}
+
+retention_mark() { # SOURCE
+    local name
+    echo "minidb-offsite remembers its --retain in the name of this file." >"$work/mark"
+    for name in $(planned "$1" mark); do
+        rclone copyto --size-only "$work/mark" "$remote$1/$name"
+        [[ $name != *-until-* ]] ||
+            say "$remote$1 will keep only $asked_s seconds from" \
+                "$(date -u -d "@${name##*-}" +%FT%TZ) on, and then loses the older history;" \
+                "if that is not meant, give a longer --retain"
+    done
 }
 
 old_remove() { # SOURCE
@@ -303,6 +346,7 @@ round() {
     [ -z "$fault" ] || { say "$dir ${fault%%$'\n'*}" && return 1; }
     metrics_write "$began" 0
     for source in $sources; do
+        retention_mark "$source"
         old_remove "$source"
     done
 }
@@ -325,7 +369,7 @@ job_end() {
 
 # ── the command line ─────────────────────────────────────────────────────────────────────────────
 
-retain=7d every='' metrics='' words=()
+retain='' asked_s=0 every='' metrics='' words=()
 while [ $# != 0 ]; do
     case $1 in
     --help) usage && exit ;;
@@ -352,9 +396,10 @@ if [[ $remote != /* && $remote = *[=@]* ]]; then # it may have credentials, whic
 fi
 [[ $remote = *[:/] ]] || remote+=/
 [[ $every =~ ^([1-9][0-9]{0,5})?$ ]] || refuse "--every takes seconds"
-[[ $retain =~ ^[1-9][0-9]{0,8}[smhd]$ ]] || refuse "--retain takes a time with a unit, such as 30d"
+[[ $retain =~ ^([1-9][0-9]{0,8}[smhd])?$ ]] ||
+    refuse "--retain takes a time with a unit, such as 30d"
 declare -A seconds=([s]=1 [m]=60 [h]=3600 [d]=86400)
-retain_s=$((${retain%?} * ${seconds[${retain: -1}]}))
+[ -z "$retain" ] || asked_s=$((${retain%?} * ${seconds[${retain: -1}]}))
 for program in rclone minidb-cli; do
     type -P $program >/dev/null || { say "$program is not installed" && exit 1; }
 done

@@ -6,6 +6,7 @@
  *   20261226T140100.000Z.aof         a finished increment (increment_format.h)
  *   20261226T140200.000Z.aof.open    the increment that is being written
  *   nodes                            the cluster's members (cli/changes/cli_saved_nodes.h)
+ *   retain                           how far back it restores (retention.h)
  *
  * There is no manifest, because in a copy of the directory it could disagree with the files.  The
  * names give the order, and the positions in the change stream say whether one file continues

@@ -13,6 +13,7 @@
 #include "cli/archive/cli_time_format.h"
 #include "cli/archive/increment_writer.h"
 #include "cli/archive/metrics.h"
+#include "cli/archive/retention.h"
 #include "cli/archive/settings_and_users_polling.h"
 #include "cli/backup/cli_backup_receipt.h"
 #include "cli/changes/cli_changes.h"
@@ -61,6 +62,7 @@ struct follower {
     struct buffer gap;
     uint32_t new_source;
     bool has_had_session;
+    struct retention retention;
     struct upkeep upkeep;
     /* The child process that takes base backups and deletes old files (base_backup_rotation.h),
      * or 0. */
@@ -93,6 +95,13 @@ static void warn(struct follower *follower, struct slice why)
 }
 
 /* ── maintenance ─────────────────────────────────────────────────────────────────────────────── */
+
+static void retention_apply(struct follower *follower)
+{
+    uint64_t retain_ms = follower->upkeep.retain_ms = retention_ms(&follower->retention);
+    follower->period_ms =
+        retain_ms / 4 < ARCHIVE_INCREMENT_MS ? retain_ms / 4 : ARCHIVE_INCREMENT_MS;
+}
 
 static void upkeep_ended(struct follower *follower, int result)
 {
@@ -140,6 +149,7 @@ static void inherited_close(void)
 static void upkeep_start(struct follower *follower)
 {
     pid_t parent = getpid();
+    retention_apply(follower);
     follower->metrics.expiry_s = cli_tls_expiry_s(follower->cli->conn.link.tls);
     follower->upkeep.is_recording = follower->writer.fd >= 0;
     follower->upkeep.id = writer_next_id(&follower->writer);
@@ -218,6 +228,8 @@ static bool directory_take(struct follower *follower)
     bool is_taken = fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) == 0;
     if (is_taken) {
         follower->lock_fd = fd;
+        retention_settle(&follower->retention, dir);
+        retention_apply(follower);
     } else {
         (void)cli_fail(
             error, "%s: %s", dir,
@@ -244,6 +256,7 @@ static bool directory_recover(struct follower *follower)
     if ((is_other && !directory_take(follower)) || !writer_recover(writer)) {
         return false;
     }
+    retention_save(&follower->retention, writer->dir);
     if (is_other && had_position && !writer->has_position) {
         (void)cli_fail(&follower->gap, "its files are gone");
     }
@@ -563,15 +576,14 @@ static bool sessions_run(struct follower *follower)
 
 int archive_follow_run(struct cli *cli, const struct cli_move_options *options, const char *dir)
 {
-    uint64_t retain_ms = options->retain_ms != 0 ? options->retain_ms : ARCHIVE_RETAIN_MS;
     struct follower follower = {
         .cli = cli,
         .saved_nodes = { .dir = dir, .file = "nodes" },
         .new_source = options->new_source,
         .writer = { .dir = dir, .fd = -1, .error = &follower.error },
-        .upkeep = { .dir = dir, .nodes = &follower.nodes, .retain_ms = retain_ms },
+        .retention = { .asked_ms = options->retain_ms },
+        .upkeep = { .dir = dir, .nodes = &follower.nodes },
         .lock_fd = -1,
-        .period_ms = retain_ms / 4 < ARCHIVE_INCREMENT_MS ? retain_ms / 4 : ARCHIVE_INCREMENT_MS,
     };
     follower.metrics.restorable_ms = follower.complete_ms = follower.heartbeat_ms = client_now_ms();
     (void)setvbuf(stdout, NULL, _IOLBF, 0);

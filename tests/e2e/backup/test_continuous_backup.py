@@ -393,6 +393,42 @@ class Following(Case):
         self.restore("--until", begin)
         self.restores(all_of(self.source.port))
 
+    def restart(self, *options):
+        return self.enterContext(Follower(self.source.port, self.directory, *options))
+
+    def test_the_retention_is_remembered(self):
+        self.follow("--retain", "2s").stop()
+        first = min(self.directory.glob("*.base"))
+        follower = self.restart()
+        follower.says("keeps 2 seconds")
+        harness.await_true("the first base goes", lambda: not first.exists())
+
+    def test_a_much_shorter_retention_waits(self):
+        self.follow("--retain", "90d").stop()
+        base, = self.directory.glob("*.base")
+        older = shutil.copytree(base, base.with_name("20200101T000000.000Z.base"))
+        moment = now_ms()
+        harness.await_true("the base is too old for 1s", lambda: now_ms() > moment + 1500)
+        for options in ["--retain", "1s"], []:
+            follower = self.restart(*options)
+            follower.says("will keep only 1 second from")
+            follower.catches_up()
+            follower.stop()
+            self.assertTrue(older.exists())
+        follower = self.restart("--retain", "180d")
+        follower.says("keeps 180 days")
+        follower.stop()
+        (self.directory / "retain").unlink()
+        self.restart("--retain", "1s").says("dropped")
+        self.assertFalse(older.exists())
+
+    def test_a_long_history_of_unknown_retention_is_not_cut_at_once(self):
+        self.follow().stop()
+        base, = self.directory.glob("*.base")
+        shutil.copytree(base, base.with_name("20200101T000000.000Z.base"))
+        (self.directory / "retain").unlink()
+        self.restart().says("will keep only 7 days from")
+
     def test_a_clock_that_has_jumped_ahead_drops_nothing(self):
         follower = self.follow()
         follower.catches_up()

@@ -145,6 +145,17 @@ class BadDays(Copying):
         self.assertEqual(listing(self.directory).returncode, 0)
         self.restores(self.late_state)
 
+    def test_the_retention_is_remembered_and_a_much_shorter_one_waits(self):
+        self.copy("--retain", "90d")
+        self.assertIn("will keep only 1 seconds", self.copy("--retain", "1s"))
+        self.copy()
+        self.assert_has(self.early)
+        earlier, = self.directory.glob("retain-*-until-*")
+        earlier.rename(earlier.with_name("retain-7776000-until-1600000000"))
+        self.copy()
+        self.assertEqual(files(self.directory), files(self.late))
+        self.assertEqual([path.name for path in self.directory.glob("retain-*")], ["retain-1"])
+
     def test_the_increment_in_which_the_oldest_base_began_stays(self):
         self.copy()
         min(self.local.glob("*.aof")).unlink()
