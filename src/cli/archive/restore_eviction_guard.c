@@ -126,6 +126,12 @@ static bool room_ask(const struct headroom *headroom, struct cli_load *load, str
     return reply != NULL;
 }
 
+bool headroom_any_node_evicts(struct cli_load *load)
+{
+    struct least_room room;
+    return room_ask(&(struct headroom){ 0 }, load, &room) && room.bytes != UINT64_MAX;
+}
+
 /* Returns the memory that a collection needs, measured by loading it from its RDB record. */
 static uint64_t collection_bytes(const struct rdb_record *record)
 {

@@ -1,6 +1,6 @@
 /*
- * restore_eviction_guard.h — stops a restore before it makes the cluster evict keys, and counts the
- * keys that are evicted anyway.
+ * restore_eviction_guard.h — stops a restore or import before it makes the cluster evict keys, and
+ * counts the keys that are evicted anyway.
  *
  * A node's limit is its max-data, or else its maxmemory.  The restore uses a part of the space that
  * the fullest evicting node has left, and then checks again.  It changes no option, so nothing has
@@ -25,6 +25,9 @@ struct headroom {
     /* Each node's count of evicted keys at the start of the restore. */
     struct buffer before;
 };
+
+/* Returns true if a node evicts keys at its limit.  An error is left in load->error. */
+bool headroom_any_node_evicts(struct cli_load *load);
 
 /* Asks the cluster for temporary room above its memory limit.  A node that evicts would drop the
  * excess later, so this is done only if its limit is at least `fitted_bytes` (never if that is 0).

@@ -172,10 +172,38 @@ static bool versions_raise(struct import *import, bool is_live)
     return reply != NULL;
 }
 
+/* Returns true if the cluster evicts, and has or may have keys that this import did not write. */
+static bool may_evict_own_keys(struct import *import)
+{
+    bool is_all_ours = import->options->existing == CLI_EXISTING_NONE;
+    if ((is_all_ours && database_set_is_full(&import->options->databases)) ||
+        !headroom_any_node_evicts(&import->load)) {
+        return false;
+    }
+    struct slice size = slice_from("DBSIZE");
+    uint32_t databases = cli_load_databases(&import->load);
+    for (uint32_t i = 0; i < databases; i++) {
+        if (is_all_ours && import_wants(import, i)) {
+            continue;
+        }
+        const struct cli_reply *reply = load_ask(&import->load, i, &size, 1);
+        if (reply == NULL || reply->nodes[0].kind != CLI_INTEGER || reply->nodes[0].integer != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool cluster_prepare(struct import *import)
 {
     bool is_live = import->options->existing != CLI_EXISTING_NONE || import->options->match != NULL;
-    headroom_borrow(&import->headroom, &import->load, is_live ? 0 : import->origin.maxmemory);
+    bool protects = !import->options->allows_eviction && may_evict_own_keys(import);
+    if (protects) {
+        import->keeps_headroom = true;
+        import->headroom.may_fill = false;
+    }
+    headroom_borrow(&import->headroom, &import->load,
+                    is_live || protects ? 0 : import->origin.maxmemory);
     return import->error.size == 0 && versions_raise(import, is_live);
 }
 
@@ -271,6 +299,9 @@ static void progress_count(struct import *import)
 bool import_write(struct import *import, const struct rdb_record *record, uint64_t position)
 {
     struct cli_resume *resume = &import->resume;
+    if (import->keeps_headroom && !headroom_take(&import->headroom, &import->load, record)) {
+        return false;
+    }
     progress_count(import);
     if (resume->key.size == 0 && record->expire_ms == 0 && load_unfit(record) == NULL &&
         record->key.size <= RESUME_KEY_BYTES_MAX && record->value.size <= WITNESS_BYTES_MAX &&

@@ -41,6 +41,9 @@ struct import {
     /* Facts about the source cluster.  The caller sets them before import_begin. */
     struct cli_origin origin;
     struct headroom headroom;
+    /* The import stops before the cluster evicts.  The caller may set this, and import_begin does
+     * if the cluster has keys of its own. */
+    bool keeps_headroom;
     /* This and the next two fields count the source's module data, which is not imported. */
     uint32_t modules;
     /* The module commands that were skipped in an append-only file, with the name of the first. */

@@ -40,7 +40,7 @@ struct reading {
      * keys. */
     uint64_t first;
     uint64_t position;
-    bool is_restore, keeps_headroom;
+    bool is_restore;
     /* The earliest expiry time among the keys that had not expired when they were read, or 0. */
     uint64_t soonest_ms;
     /* The number of keys that had expired when the files were read for the comparison. */
@@ -87,8 +87,7 @@ static bool write_one(void *context, const struct rdb_record *record, uint64_t p
     if (import->keys % LOOK_KEYS == 0 && import_is_due(import)) {
         save(reading);
     }
-    return (!reading->keeps_headroom || headroom_take(&import->headroom, &import->load, record)) &&
-           import_write(import, record, position);
+    return import_write(import, record, position);
 }
 
 static bool compare_one(void *context, const struct rdb_record *record, uint64_t position)
@@ -250,11 +249,11 @@ int cli_restore_run(struct cli *cli, const struct cli_move_options *options, con
     bool is_short =
         reading.point_in_time != NULL && point_in_time_facts(reading.point_in_time)->is_short;
     reading.import.headroom.may_fill = reading.point_in_time == NULL && options->match == NULL;
-    /* With --replace, --keep or --no-compare, a whole ordinary backup may warm a cache that is full
-     * or too small for it. */
+    /* With --replace, --keep or --no-compare, a whole ordinary backup may warm a cache that is too
+     * small for it, unless import_begin finds that the cache has keys of its own. */
     bool warms = reading.import.headroom.may_fill &&
                  (options->existing != CLI_EXISTING_NONE || options->skips_compare);
-    reading.keeps_headroom = !options->allows_eviction && !warms;
+    reading.import.keeps_headroom = !options->allows_eviction && !warms;
     if (options->match != NULL) {
         /* --match selects only keys, so functions, scripts and indexes are not restored. */
         cli_catalog_free(&reading.import.catalog);

@@ -304,7 +304,7 @@ class Help(harness.TestCase):
         closed = self.enterContext(socket.socket())
         closed.bind(("127.0.0.1", 0))
         port = closed.getsockname()[1]
-        own = {"backup": "--retain", "restore": "--allow-eviction", "import": "--source-user"}
+        own = {"backup": "--retain", "restore": "--match", "import": "--source-user"}
         for task, option in own.items():
             text = run(port, task, "--help")[1]
             self.assertEqual([one for one in (*own.values(), "--scan") if one in text], [option])

@@ -91,6 +91,29 @@ class Room(Case):
         ask(target, "CONFIG", "SET", "max-data", "48mb")
         self.assertIn("compared: 3000 keys", self.tool(target, "restore", directory))
 
+    def test_the_keys_of_a_cache_are_not_evicted_unless_allowed(self) -> None:
+        source, directory = self.server().port, self.directory()
+        with wire.Client(source) as client:
+            client.pipeline([("SETRANGE", number, 20000, "x") for number in range(600)])
+        self.tool(source, "backup", directory)
+        file, address = f"{directory}/all.rdb", f"127.0.0.1:{source}"
+        self.tool(source, "backup", "--for", "redis-7.0", file)
+        target = self.server("--partitions", "16", "--maxmemory-policy", "allkeys-lru").port
+        ask(target, "CONFIG", "SET", "maxmemory", info(target, "maxmemory_used") + 8_000_000)
+        own = [f"own{number}" for number in range(100)]
+        for words in (("restore", "--keep", directory), ("restore", "--replace", directory),
+                      ("import", "--keep", file), ("import", "--replace", address),
+                      ("import", "--databases", "0", address)):
+            with self.subTest(words), wire.Client(target) as client:
+                client.pipeline([("FLUSHALL",), ("SELECT", int("--databases" in words)),
+                                 *(("SETRANGE", key, 20000, "x") for key in own)])
+                status, _, err = run(target, *words)
+                self.assertEqual((status, client.call("EXISTS", *own)), (1, len(own)))
+                self.assertIn("--allow-eviction", err)
+                self.tool(target, *words, "--allow-eviction", "--no-compare")
+        ask(target, "FLUSHALL")     # An empty cache has nothing to lose.
+        self.tool(target, "import", "--replace", "--no-compare", file)
+
     def test_one_of_several_leaders_takes_a_string_of_most_of_the_limit(self) -> None:
         options = "--maxmemory", "80mb"
         source, directory = self.server(*options).port, self.directory()

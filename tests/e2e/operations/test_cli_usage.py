@@ -30,7 +30,7 @@ CONNECT = options("-h 127.0.0.1, --host 127.0.0.1, -p {port}, --port {port}, -s 
 STYLES = "--json, --csv, --raw, --no-raw"
 SCAN = "-n 3, -i 1, --pattern x*, --count 5"
 LOAD = ("--replace, --keep, --databases 3, --no-compare, --skip-functions, --skip-module-data, "
-        "--with-users, --with-settings, --resume")
+        "--with-users, --with-settings, --resume, --allow-eviction")
 SOURCE = ", ".join(f"--source-{option}" for option in (*TLS, "user name", "pass word"))
 LIVE = f"{LOAD}, {SOURCE}, --one-node, --follow"
 FOLLOWED = options(LIVE, "--standby, --new-source 0123abcd") - {"--keep"}
@@ -52,7 +52,7 @@ TAKES = {
     "backup --for redis-7.0 out": options(f"--for redis-7.0, --databases 3, --from {POSITION}"),
     f"backup --for redis-7.0 --from {POSITION} out": options(
         f"--for redis-7.0, --databases 3, --from {POSITION}, --until 14:02, --memory 1gb"),
-    "restore dir": options(LOAD, "--match x*, --until 14:02, --memory 1gb, --allow-eviction"),
+    "restore dir": options(LOAD, "--match x*, --until 14:02, --memory 1gb"),
     # That a file cannot be followed is a failure of the import, with the exit status 1.
     "import file": options(LOAD, "--follow"),
     "import 127.0.0.1:{port}": options(LIVE),
