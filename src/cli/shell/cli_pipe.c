@@ -7,11 +7,13 @@
  *
  * With --pipe a command may also be written in RESP.  It is parsed here and not just passed on, so
  * that input which ends in the middle of a command is noticed.  With -c or -e each command waits
- * for the one before, because its reply decides where the next goes, and whether.
+ * for the one before, because its reply decides where the next goes, and whether.  So does the
+ * command after a SELECT: if that is refused, the rest would run in the wrong database.
  */
 #include "cli/cli.h"
 
 #include "base/mem.h"
+#include "base/text.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -40,9 +42,12 @@ struct pipe_run {
     /* A ring of the commands under way. */
     struct sent_command {
         uint64_t line;
-        bool needs_all_nodes;
+        bool needs_all_nodes, is_select;
+        uint64_t database; /* of a SELECT; UINT64_MAX if it names none */
     } sent[PIPE_WINDOW];
     uint64_t begun, ended, errors; /* commands */
+    uint64_t awaited;              /* nothing is sent until so many commands have ended */
+    uint64_t databases; /* the server has at least so many, so their SELECT is not awaited */
     struct buffer out;
     struct cli_args args;
     uint64_t started_ms, shown_ms;
@@ -90,6 +95,14 @@ static void input_drop(struct pipe_run *run)
 
 /* ── requests ────────────────────────────────────────────────────────────────────────────────── */
 
+/* Reads the argument of SELECT, unless it is spelled in a way that a server may refuse, as 01. */
+static bool select_is_plain(struct slice text, uint64_t *out)
+{
+    char digits[TEXT_I64_BYTES_MAX];
+    return text_to_u64(text, out) &&
+           slice_equal(text, slice_make(digits, text_from_u64(*out, digits)));
+}
+
 static void request_run(struct pipe_run *run, const struct slice *args, uint32_t count)
 {
     struct cli_conn *conn = &run->cli->conn;
@@ -103,8 +116,16 @@ static void request_run(struct pipe_run *run, const struct slice *args, uint32_t
     if (count == 0) {
         return;
     }
-    run->sent[run->begun++ % PIPE_WINDOW] =
-        (struct sent_command){ run->line, cli_needs_all_nodes(args, count) };
+    struct sent_command *command = &run->sent[run->begun++ % PIPE_WINDOW];
+    *command = (struct sent_command){ .line = run->line,
+                                      .needs_all_nodes = cli_needs_all_nodes(args, count),
+                                      .is_select = slice_equal_nocase(args[0], "select") };
+    if (command->is_select) {
+        if (count != 2 || !select_is_plain(args[1], &command->database)) {
+            command->database = UINT64_MAX;
+        }
+        run->awaited = command->database < run->databases ? run->awaited : run->begun;
+    }
     if (!run->is_serial) {
         cli_request(&conn->output, args, count);
     } else if (cli_conn_send(conn, args, count) == 0) {
@@ -161,7 +182,7 @@ static void resp_take(struct pipe_run *run, struct slice input)
 
 static bool has_room(const struct pipe_run *run)
 {
-    return run->begun - run->ended < PIPE_WINDOW &&
+    return run->ended >= run->awaited && run->begun - run->ended < PIPE_WINDOW &&
            run->cli->conn.output.size < PIPE_OUTPUT_BYTES_MAX;
 }
 
@@ -242,7 +263,16 @@ static void reply_take(struct pipe_run *run)
     const struct cli_reply *reply = &run->cli->conn.link.parser.reply;
     if (reply->nodes[0].kind == CLI_ERROR) {
         error_print(run, command.line, cli_text(reply, 0));
+        if (command.is_select) {
+            (void)fputs("minidb-cli: the rest is not sent: it would run in another database\n",
+                        stderr);
+            input_drop(run);
+        }
         return;
+    }
+    if (command.is_select && command.database != UINT64_MAX && command.database >= run->databases &&
+        slice_equal(cli_text(reply, 0), slice_from("OK"))) {
+        run->databases = command.database + 1;
     }
     if (command.needs_all_nodes) {
         failed_nodes_report(run, command.line);

@@ -230,6 +230,19 @@ class Bulk(CliCase):
         self.assertEqual((result.stdout, result.returncode), ("errors: 1, replies: 3\n", 1))
         self.assertRegex(result.stderr, "^command 2: ERR value is not an integer")
 
+    def test_nothing_is_sent_after_a_refused_select(self):
+        self.server.command("SET", "k", "v")
+        for options in [], ["-c"], ["--pipe"]:
+            for text in ("SELECT 5000\nFLUSHDB\n", "SELECT 3\nSELECT 0\nselect 01\nFLUSHDB\n"):
+                result = self.run_cli(*options, stdin=text)
+                self.assertEqual((result.returncode, self.server.command("GET", "k")), (1, b"v"))
+                self.assertIn("the rest is not sent", result.stderr)
+        result = self.run_cli("--pipe", stdin=resp("SELECT", "5000") + resp("FLUSHDB"))
+        self.assertEqual((result.stdout, result.returncode), ("errors: 1, replies: 1\n", 1))
+        self.check(["--pipe"], "errors: 0, replies: 400\n",
+                   stdin="SELECT 1\nINCR n\nSELECT 2\nINCR n\n" * 100)
+        self.check(["-n", "2", "GET", "n"], "100\n")
+
     def test_nothing_of_bad_input_is_sent(self):
         for bad, why in ((resp("SET", "k", "value")[:-4], "ends in the middle"),
                          ("*2\r\n$3\r\nGET\r\n:1\r\nSET k v\n", "not an array of bulk strings"),
