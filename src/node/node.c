@@ -30,6 +30,7 @@
 #include "node/node_disk_tier.h"
 #include "node/node_loading.h"
 #include "node/node_tls.h"
+#include "node/spent_options.h"
 #include "partition/recovery/recovery.h"
 #include "partition/snapshot/snapshot_transfer.h"
 #include "repair/anti_entropy/verify.h"
@@ -602,6 +603,7 @@ static void housekeeping(struct node *node, uint64_t now_ns)
     node_tls_tick(node, now_ns);
     note_faults(node);
     upgrade_step(&node->cluster);
+    spent_options_tick(node);
     if (UNLIKELY(node->front.is_loading) &&
         io_clock_ns(node->io) / 1000000 >= node->admission_due_ms) {
         node_say_ready(node);

@@ -31,6 +31,7 @@
 #include "node/node_disk_tier.h"
 #include "node/node_loading.h"
 #include "node/node_unix_socket.h"
+#include "node/spent_options.h"
 #include "partition/recovery/recovery.h"
 #include "repair/anti_entropy/verify.h"
 #include "request/exec/block/block.h"
@@ -118,6 +119,8 @@ static int open_data_dir(struct node *node, char *error, size_t error_size)
     case DATA_DIR_NEW: {
         /* Before any data file: files without an identity would be refused for ever. */
         make_identity(node, node->config->seed[0] != '\0');
+        spent_options_drop(node);
+        cluster_look_at_force(&node->cluster);
         int written = data_dir_write(node->cluster.data_dir, &node->cluster.meta);
         if (written < 0) {
             (void)snprintf(error, error_size, "%s: cannot write: %s", path, strerror(-written));
@@ -142,6 +145,7 @@ static int open_data_dir(struct node *node, char *error, size_t error_size)
                   LOG_STR("meaning", "release 0.1.0 wrote this data directory, and cannot open it "
                                      "after this start; 0.2.0 can"));
     }
+    spent_options_drop(node);
     cluster_look_at_force(&node->cluster);
     if (status == 0 && !node->cluster.refounds) {
         status = cluster_look_at_copy(&node->cluster, error, error_size);
@@ -163,6 +167,7 @@ static int note_start(struct node *node, const struct recovery_result *result)
         meta->clustered_sequence = result->clustered_sequence;
     }
     cluster_keep_promises(&node->cluster);
+    spent_options_note_start(node, result);
     int status = data_dir_write(node->cluster.data_dir, meta);
     if (status == 0) {
         log_note_renew(node);

@@ -67,11 +67,14 @@ struct data_dir_meta {
     /* The node was empty, and has not had its whole share since (control/status/capacity_check.h).
      * Only cluster version 0.8 and later set this. */
     bool is_filling;
-    bool has_refounded; /* as it was told to: once, until it is not told so any more */
+    bool has_refounded; /* force-new-cluster is spent, until a start without it */
+    uint8_t spent;      /* likewise of enum data_dir_once (node/spent_options.h) */
     char machine_boot[DATA_DIR_BOOT_MAX]; /* io_machine_boot (recovery_stamp); NUL-terminated */
     uint32_t members_size;                /* 0: none */
     char members[DATA_DIR_MEMBERS_BYTES_MAX];
 };
+
+enum data_dir_once { ONCE_DATA_MOVED = 1 << 0, ONCE_SALVAGE = 1 << 1 };
 
 enum data_dir_result {
     DATA_DIR_NEW,      /* was empty: `meta` is untouched, fill it in and call data_dir_write */

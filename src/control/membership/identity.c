@@ -135,12 +135,14 @@ void cluster_look_at_force(struct cluster *cluster)
     bool is_told = cluster->config->force_new_cluster;
     if (is_told && (meta->has_refounded || !meta->is_clustered)) {
         log_event(cluster->log, LOG_WARN, "force_new_cluster_ignored",
-                  LOG_STR("reason", meta->has_refounded
-                                        ? "it has been done; start without the option from now on"
-                                        : "this node is no member of a cluster"));
+                  LOG_STR("reason",
+                          meta->has_refounded
+                              ? "an earlier start has had it; it acts again after one without it"
+                              : "this node is no member of a cluster"));
     }
     cluster->refounds = is_told && meta->is_clustered && !meta->has_refounded;
-    meta->has_refounded = meta->has_refounded && is_told;
+    /* An option that was ignored must not strike at a later start, when the node is a member. */
+    meta->has_refounded = is_told && !cluster->refounds;
     if (cluster->refounds) { /* until that is done it is a stranger to the old one */
         meta->incarnation = io_random(cluster->io) | 1;
         meta->is_outside = true;

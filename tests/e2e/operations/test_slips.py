@@ -1,0 +1,89 @@
+#!/usr/bin/python3
+"""test_slips.py - a slip in the options, or one that was left behind, destroys no data."""
+
+import shutil
+import tempfile
+from pathlib import Path
+
+import e2e_path  # noqa: F401
+import cluster
+import harness
+
+
+class Case(harness.TestCase):
+    def setUp(self):
+        self.home = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="minidb-slips-")))
+        self.data = self.home / "data"
+
+    def server(self, *flags, lines="", **env):
+        (self.home / "conf").write_text(lines + "\n")
+        server = harness.Server("--config", str(self.home / "conf"), "--partitions", "16", *flags,
+                                directory=str(self.home), env=env)
+        (self.home / "log").unlink(missing_ok=True)
+        self.addCleanup(server.kill)
+        return server
+
+    def refused(self, server):
+        server.launch()
+        self.assertEqual(server.process.wait(harness.START_S), 1)
+        return server.log()
+
+
+class LeftBehind(Case):
+    def test_a_node_that_has_joined_founds_no_cluster(self):
+        nodes = cluster.Quick(3)
+        nodes[2].options = ["--force-new-cluster", "yes"]
+        with nodes:
+            nodes[2].stop()
+            nodes[2].start()
+            self.assertNotIn("cluster_refounded", nodes[2].log())
+            nodes.wait_settled()
+
+    def lose_the_end_of_the_log(self):
+        """A clean stop leaves a mark, which the next start misses."""
+        log = sorted(self.data.glob("aof-*.log"))[-1]
+        text = log.read_bytes()
+        at = text.rindex(b"the last value")
+        log.write_bytes(text[:at] + bytes(len(text) - at))
+
+    def run_and_be_damaged(self, *flags, **how):
+        with self.server(*flags, **how) as server:
+            self.assertEqual(server.command("SET", "k", "the last value"), b"OK")
+        self.lose_the_end_of_the_log()
+
+    def test_a_salvage_that_was_needless_is_spent(self):
+        self.run_and_be_damaged(lines="recover salvage")
+        for how in {"lines": "recover salvage"}, {"MINIDB_RECOVER": "salvage"}:
+            self.assertRegex(self.refused(self.server(**how)),
+                             r"(?s)event=option_spent.*is missing.*--recover salvage")
+        self.run_and_be_damaged("--recover", "salvage", lines="recover salvage")
+
+    def test_a_salvage_lasts_until_it_is_saved(self):
+        def is_marked():
+            return any(path.read_bytes()[44] & 128 for path in self.data.glob("meta-[ab]"))
+
+        self.run_and_be_damaged()
+        self.server(lines="recover salvage").start().kill()
+        self.assertFalse(is_marked())
+        with self.server(lines="recover salvage") as server:
+            self.assertNotIn("option_spent", server.log())
+            self.assertEqual(server.command("SAVE"), b"OK")
+            harness.await_true("it is spent", is_marked)
+        self.run_and_be_damaged(lines="recover salvage")
+        self.assertIn("option_spent", self.refused(self.server(lines="recover salvage")))
+
+    def test_a_later_copy_is_not_the_original(self):
+        def passes(*flags, lines="data-moved yes"):
+            self.data.rename(self.home / "original")
+            shutil.copytree(self.home / "original", self.data)
+            shutil.rmtree(self.home / "original")
+            with self.server(*flags, lines=lines) as server:
+                return "event=data_moved" in server.log()
+
+        self.server().start().stop()
+        self.assertEqual([passes(), passes(), passes("--data-moved", "yes"), passes(),
+                          passes(lines=""), passes()], [True, False, True, False, False, True])
+
+
+if __name__ == "__main__":
+    harness.main()
