@@ -348,6 +348,27 @@ static void failure_tell(const struct config *config, struct log *log, struct sl
     (void)fprintf(stderr, "minidb: %.*s\n", (int)error.size, error.data);
 }
 
+/* Redis does not start without its `dir`, and a service may rely on that to wait for a volume.
+ * `data-dir` is made as needed. */
+static int redis_dir_check(const struct config *config, struct io *io, struct buffer *error)
+{
+    if (config->source[CONFIG_ID_data_dir] != SOURCE_FILE ||
+        strcmp(config->redis_paths.dir, config->data_dir) != 0) {
+        return 1;
+    }
+    CLEANUP(buffer_free) struct buffer names = { 0 };
+    struct io_file_op list = { .kind = IO_FILE_LIST, .path = config->data_dir, .list = &names };
+    if (io_file_run(io, &list) != -ENOENT) {
+        return 1;
+    }
+    buffer_printf(error,
+                  "dir %s does not exist, so this node would be empty. If it is on a volume, mount "
+                  "that. For a new database, run as the node's user: mkdir -p --",
+                  config->data_dir);
+    shell_word_append(error, slice_from(config->data_dir));
+    return -ENOENT;
+}
+
 /* Keeps a node from serving an empty database in the place of data that exists.  Returns 1 if it
  * may start, 0 if it was stopped meanwhile, and otherwise a negative errno. */
 static int first_start_check(const struct config *config, struct io *io, struct log *log,
@@ -367,6 +388,9 @@ static int first_start_check(const struct config *config, struct io *io, struct 
     }
     bool founds = (is_new || !config->appendonly) && config->seed[0] == '\0';
     int status = redis_files_check(config, io, log, founds, command, &error, &advice) ? 1 : -EEXIST;
+    if (status > 0 && is_new && founds) {
+        status = redis_dir_check(config, io, &error);
+    }
     if (status > 0 && is_new) {
         status = founding_guard(config, io, log, &stop_signals, &error);
     }

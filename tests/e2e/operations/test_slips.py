@@ -2,6 +2,7 @@
 """test_slips.py - a slip in the options, or one that was left behind, destroys no data."""
 
 import shutil
+import subprocess
 import tempfile
 from pathlib import Path
 
@@ -83,6 +84,23 @@ class LeftBehind(Case):
         self.server().start().stop()
         self.assertEqual([passes(), passes(), passes("--data-moved", "yes"), passes(),
                           passes(lines=""), passes()], [True, False, True, False, False, True])
+
+
+class Directory(Case):
+    def test_a_missing_dir_is_not_made(self):
+        volume = self.home / "my volume"
+        server = self.server(lines=f'dir "{volume}/redis"')
+        server.command_line = lambda: [harness.MINIDB, self.home / "conf", f"--port={server.port}"]
+        said = self.refused(server)
+        self.assertFalse(volume.exists())
+        subprocess.run(said[said.index("mkdir"):], shell=True, check=True)
+        with server:
+            self.assertEqual(server.command("SET", "k", "v"), b"OK")
+        self.assertTrue((volume / "redis/meta-a").exists())
+
+    def test_a_data_dir_is_made_whatever_dir_says(self):
+        with self.server(lines=f"dir {self.home}/missing"):
+            self.assertTrue(self.data.exists())
 
 
 if __name__ == "__main__":
