@@ -369,6 +369,22 @@ static int redis_dir_check(const struct config *config, struct io *io, struct bu
     return -ENOENT;
 }
 
+/* The default directory does not count: a scratch node may start anywhere. */
+static int unread_data_check(const struct config *config, struct io *io, struct buffer *error)
+{
+    if (config->source[CONFIG_ID_data_dir] == SOURCE_DEFAULT ||
+        data_dir_is_unused(io, config->data_dir)) {
+        return 1;
+    }
+    buffer_printf(
+        error,
+        "%s has data, which a node with appendonly no neither loads nor adds to. To serve "
+        "it, start with --appendonly yes. For an empty node that keeps nothing, name "
+        "another --data-dir",
+        config->data_dir);
+    return -EEXIST;
+}
+
 /* Keeps a node from serving an empty database in the place of data that exists.  Returns 1 if it
  * may start, 0 if it was stopped meanwhile, and otherwise a negative errno. */
 static int first_start_check(const struct config *config, struct io *io, struct log *log,
@@ -388,6 +404,9 @@ static int first_start_check(const struct config *config, struct io *io, struct 
     }
     bool founds = (is_new || !config->appendonly) && config->seed[0] == '\0';
     int status = redis_files_check(config, io, log, founds, command, &error, &advice) ? 1 : -EEXIST;
+    if (status > 0 && !config->appendonly) {
+        status = unread_data_check(config, io, &error);
+    }
     if (status > 0 && is_new && founds) {
         status = redis_dir_check(config, io, &error);
     }

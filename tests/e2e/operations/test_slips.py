@@ -102,6 +102,16 @@ class Directory(Case):
         with self.server(lines=f"dir {self.home}/missing"):
             self.assertTrue(self.data.exists())
 
+    def test_appendonly_no_does_not_hide_data(self):
+        with self.server() as server:
+            self.assertEqual(server.command("SET", "k", "v"), b"OK")
+        for server in (self.server("--appendonly", "no"), self.server(MINIDB_APPENDONLY="no")):
+            self.assertIn(f"{self.data} has data", self.refused(server))
+        with self.server("--appendonly", "no", "--data-dir", "other") as server:
+            self.assertEqual(server.command("DBSIZE"), 0)
+        with self.server("--appendonly", "yes", MINIDB_APPENDONLY="no") as server:
+            self.assertEqual(server.command("GET", "k"), b"v")
+
 
 if __name__ == "__main__":
     harness.main()
