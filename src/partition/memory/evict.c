@@ -502,6 +502,13 @@ uint64_t evict_room(struct evict *evict, uint32_t partition)
     return budget_room(budget, partition, may_evict);
 }
 
+bool evict_is_futile(const struct evict *evict, uint32_t partition, uint64_t bytes)
+{
+    const struct budget *budget = &evict->budget;
+    return evict->is_on && budget->room_until_ms <= budget->shard->now_ms &&
+           bytes > budget_room(budget, partition, /* may_evict= */ true);
+}
+
 uint64_t evict_spare(struct evict *evict, uint32_t partition)
 {
     struct budget *budget = &evict->budget;

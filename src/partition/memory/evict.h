@@ -98,6 +98,9 @@ bool evict_is_full(struct evict *evict);
  * other replicas have left, plus any data that may be evicted.  For ROOM_NO_PARTITION it returns
  * this node's limit. */
 uint64_t evict_room(struct evict *evict, uint32_t partition);
+/* Returns true if a cache could not hold `bytes` in a partition, on this node or another replica,
+ * even without any other key.  A copy of another cluster takes whatever its source has. */
+bool evict_is_futile(const struct evict *evict, uint32_t partition, uint64_t bytes);
 /* Returns how much data may be added to a partition, if nothing is evicted meanwhile, before a node
  * with an eviction policy refuses writes. */
 uint64_t evict_spare(struct evict *evict, uint32_t partition);

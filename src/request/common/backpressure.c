@@ -11,6 +11,8 @@
 /* The most log space that an argument takes beyond its own bytes.  The records' headers, at most
  * one per partition, fit into the log's reserve. */
 enum { WRITE_ARG_BYTES = 32 };
+/* A smaller write is not compared with the size of the cache. */
+enum { LARGE_WRITE_BYTES = 64 << 10 };
 
 const char error_disk_full[] =
     "MISCONF the disk is full: writes are refused until there is space again (nothing was written)";
@@ -29,6 +31,8 @@ static const char error_at_max_data[] =
     "OOM command not allowed when used memory > 'maxmemory'. The data has reached 'max-data'";
 static const char error_machine_full[] =
     "OOM command not allowed when used memory > 'maxmemory'. The data has filled the machine";
+static const char error_exceeds_cache[] = "OOM command not allowed when used memory > 'maxmemory'. "
+                                          "The write would not fit even if all keys were evicted";
 static const char error_memory_stays[] =
     "OOM command not allowed when used memory > 'maxmemory'. "
     "Keys, indexes and values that cannot leave memory fill it";
@@ -103,6 +107,24 @@ const char *write_refusal_here(const struct dispatch *dispatch, const struct req
         return aof_is_full(dispatch->shard->aof) ? error_disk_full : error_unsaved;
     }
     return NULL;
+}
+
+const char *write_refusal_of_cache(const struct dispatch *dispatch, const struct request *request,
+                                   uint32_t partition)
+{
+    /* A script need not store its arguments. */
+    bool is_exec = request->command->id == COMMAND_ID_exec;
+    if (((is_exec ? request_effect(request) : request->command->flags) & COMMAND_DENYOOM) == 0) {
+        return NULL;
+    }
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < request->argc; i++) {
+        bytes += request->argv[i].size;
+    }
+    return UNLIKELY(bytes >= LARGE_WRITE_BYTES) &&
+                   evict_is_futile(dispatch->evict, partition, bytes)
+               ? error_exceeds_cache
+               : NULL;
 }
 
 /* Returns true if this node leads any partition.  A node that leads none, as when its disk has

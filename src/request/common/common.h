@@ -272,6 +272,9 @@ bool request_needs_memory(const struct request *request);
 /* Returns the error with which this node refuses the write right now, such as for a full disk or
  * full memory, or NULL. */
 const char *write_refusal_here(const struct dispatch *dispatch, const struct request *request);
+/* Returns the error for a write that would evict every key and then its own, or NULL. */
+const char *write_refusal_of_cache(const struct dispatch *dispatch, const struct request *request,
+                                   uint32_t partition);
 /* Returns true if a request that this node generates itself may start now: no backpressure, CLIENT
  * PAUSE or wait for log space holds it back. */
 bool request_may_begin(const struct dispatch *dispatch, const struct request *request);

@@ -9,6 +9,7 @@ from pathlib import Path
 import e2e_path  # noqa: F401
 import cluster
 import harness
+import wire
 
 
 class Case(harness.TestCase):
@@ -111,6 +112,29 @@ class Directory(Case):
             self.assertEqual(server.command("DBSIZE"), 0)
         with self.server("--appendonly", "yes", MINIDB_APPENDONLY="no") as server:
             self.assertEqual(server.command("GET", "k"), b"v")
+
+
+CACHE = ("--maxmemory-policy", "allkeys-lru")
+
+
+class Cache(Case):
+    def keeps_its_keys(self, port):
+        with wire.Client(port) as client:
+            client.pipeline([("SET", number, "v") for number in range(100)])
+            for words in (("SET", "large", bytes(34 << 20)), ("SET", "large", bytes(80 << 20)),
+                          ("RPUSH", "large", *[bytes(1 << 20)] * 34)):
+                self.assertIn("OOM", str(client.call(*words)))
+                self.assertIn("OOM", str(client.pipeline([("MULTI",), words, ("EXEC",)])))
+            self.assertEqual(client.call("SET", "large", bytes(4 << 20)), b"OK")
+            self.assertEqual(client.call("DBSIZE"), 101)
+
+    def test_a_value_that_cannot_fit_evicts_nothing(self):
+        with self.server(*CACHE, "--maxmemory", "32mb") as server:
+            self.keeps_its_keys(server.port)
+
+    def test_nor_one_that_does_not_fit_into_the_replicas(self):
+        with cluster.Quick(3, *CACHE, "--maxmemory", "32mb") as nodes:
+            self.keeps_its_keys(nodes[1].port)
 
 
 if __name__ == "__main__":

@@ -177,7 +177,10 @@ static ALWAYS_INLINE const char *write_refusal(const struct dispatch *dispatch,
         (request->command->flags & COMMAND_FREES) == 0 && disks_lack_majority(consensus, replica)) {
         return error_disk_full;
     }
-    return write_refusal_here(dispatch, request);
+    const char *refusal = write_refusal_here(dispatch, request);
+    return refusal == NULL && dispatch->evict->is_on
+               ? write_refusal_of_cache(dispatch, request, group_first(replica->group))
+               : refusal;
 }
 
 /* Answers a write that has crashed a node, without running it again.  If the log has its first
