@@ -9,7 +9,9 @@
 #include "io/log.h"
 #include "node/node.h"
 
+#include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 
 enum {
     /* 1/MOVING_SHARE of the memory is reserved for values that move between memory and disk. */
@@ -23,6 +25,9 @@ enum {
     /* If the allowance for the allocator's free pages is smaller than this, purging them is not
      * worthwhile. */
     IDLE_BYTES_MIN = 4 << 20,
+    /* A small cache may have been this far above its limit when it stopped: an import may overdraw
+     * it, and evictions lag behind. */
+    START_EXCESS_BYTES = 96 << 20,
 };
 
 static void configure(struct node *node)
@@ -69,6 +74,28 @@ static void warn_of_eviction(const struct node *node)
                   LOG_STR("meaning", "the excess is going to be evicted, on all replicas. If this "
                                      "node had max-data or a higher limit before, set that again"));
     }
+}
+
+int node_tier_check_limit(const struct node *node, char *error, size_t error_size)
+{
+    struct kv_stats stats = keyspace_stats(&node->shard.keyspace);
+    enum config_maxmemory_policy policy = node->config->maxmemory_policy;
+    bool evicts = policy == MAXMEMORY_ALLKEYS_LRU || policy == MAXMEMORY_ALLKEYS_LFU ||
+                  policy == MAXMEMORY_ALLKEYS_RANDOM ||
+                  (policy != MAXMEMORY_NOEVICTION && stats.volatile_keys > 0);
+    uint64_t limit = container_max_data(node);
+    if (!evicts || limit == 0 || stats.data_bytes <= limit ||
+        stats.data_bytes - limit <= max_u64(limit, START_EXCESS_BYTES)) {
+        return 0;
+    }
+    (void)snprintf(error, error_size,
+                   "this node has %" PRIu64 " bytes of data and a %s of %" PRIu64
+                   ", so most keys would be evicted, on all replicas. Start with the maxmemory and "
+                   "max-data that it had. To shrink the cache on purpose, then lower them with "
+                   "CONFIG SET; or start with --maxmemory-policy noeviction, and set the policy "
+                   "with CONFIG SET",
+                   stats.data_bytes, node->config->max_data != 0 ? "max-data" : "maxmemory", limit);
+    return -EINVAL;
 }
 
 void node_tier_start(struct node *node)

@@ -17,6 +17,9 @@ struct node;
  * loaded, and the second after loading. */
 void node_tier_init(struct node *node);
 void node_tier_start(struct node *node);
+/* Refuses the start of a cache whose limit is less than half of the data that it has loaded.  That
+ * is taken for a slip, which would empty all replicas.  The reason is in `error`. */
+[[nodiscard]] int node_tier_check_limit(const struct node *node, char *error, size_t error_size);
 /* Updates the disk tier from the memory in use.  Call it at each memory sample, before the memory
  * budget is updated. */
 void node_tier_sample(struct node *node);

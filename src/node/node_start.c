@@ -446,6 +446,9 @@ int node_loaded(struct node *node, int status, struct recovery_result *result, c
     if (status == 0 && node->cluster.data_dir != NULL) {
         status = recovered(node, result, error, error_size);
     }
+    if (status == 0) {
+        status = node_tier_check_limit(node, error, error_size);
+    }
     if (status == 0 && node->cluster.peers == NULL) {
         status = cluster_listen(&node->cluster, error, error_size);
     }

@@ -136,6 +136,20 @@ class Cache(Case):
         with cluster.Quick(3, *CACHE, "--maxmemory", "32mb") as nodes:
             self.keeps_its_keys(nodes[1].port)
 
+    def test_a_mistyped_limit_evicts_nothing(self):
+        with self.server(*CACHE, "--maxmemory", "16gb") as server:
+            for number in range(300):
+                self.assertEqual(server.command("SETRANGE", number, 499999, "v"), 500000)
+        slip = (*CACHE, "--maxmemory", "16mb")
+        self.assertIn("most keys would be evicted", self.refused(self.server(*slip)))
+        with self.server(*slip, "--maxmemory-policy", "volatile-lru") as server:
+            self.assertEqual(server.command("DBSIZE"), 300)
+        with self.server(*slip, "--maxmemory-policy", "noeviction") as server:
+            self.assertEqual(server.command("CONFIG", "SET", "maxmemory-policy", CACHE[1]), b"OK")
+            harness.await_true("it shrinks", lambda: server.command("DBSIZE") < 40)
+        with self.server(*slip) as server:
+            self.assertLess(server.command("DBSIZE"), 40)
+
 
 if __name__ == "__main__":
     harness.main()
