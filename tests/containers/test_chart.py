@@ -171,6 +171,14 @@ class Rendering(harness.TestCase):
     def test_an_upgrade_by_helm_needs_no_rights_and_always_an_answer(self):
         self.assertNotRegex(str(self.objects("--is-upgrade")), "Role|Token'?: {|MINIDB_STATEFULSET")
 
+    def test_pods_share_no_host_while_another_is_usable(self):
+        pod = self.objects()["StatefulSet", ""]["spec"]["template"]["spec"]
+        self.assertEqual({rule["topologyKey"]: (rule["whenUnsatisfiable"],
+                                                rule.get("nodeTaintsPolicy"))
+                          for rule in pod["topologySpreadConstraints"]},
+                         {"kubernetes.io/hostname": ("DoNotSchedule", "Honor"),
+                          "topology.kubernetes.io/zone": ("ScheduleAnyway", None)})
+
     def test_a_pod_is_ready_when_its_node_has_been_for_a_while(self):
         for setting, seconds in (("replicas=3", 10), ("readySeconds=null", 10), ("replicas=1", 0),
                                  ("readySeconds=0", 0), ("readySeconds=31", 32)):

@@ -92,10 +92,11 @@ service:
   trafficDistribution: ""
   annotations: {}
 
-# DoNotSchedule: a pod waits rather than share a zone or a host unevenly.
+# DoNotSchedule: a pod waits rather than share a zone or a host unevenly.  Two voters on one host
+# can fail together, with the only copies of a write.
 spread:
   zones: ScheduleAnyway
-  hosts: ScheduleAnyway
+  hosts: DoNotSchedule
 
 # Only the release's pods reach the port on which nodes talk to each other.
 networkPolicy: true

@@ -47,6 +47,9 @@ spec:
         - topologyKey: {{ $key }}
           maxSkew: 1
           whenUnsatisfiable: {{ $when }}
+          {{- if eq $key "kubernetes.io/hostname" }}
+          nodeTaintsPolicy: Honor
+          {{- end }}
           labelSelector:
             matchLabels: {{- include "minidb.selector" $ | nindent 14 }}
         {{- end }}
