@@ -99,21 +99,23 @@ def bench_waiters(nodes: list[servers.Server], leader: servers.Server) -> None:
 
 
 def bench_redeliver(nodes: list[servers.Server], leader: servers.Server, slices: int) -> None:
-    def cost_us(patterns: str, pipeline: int) -> float:
+    def cost_us(key: str, patterns: str, pipeline: int) -> float:
         leader.command("CONFIG", "SET", "CLUSTER", "redeliver", patterns)
         pops = 20_000 if pipeline == 1 else 200_000
-        servers.load(leader, "lpush", pops, 64)
+        servers.load(leader, ["LPUSH", key, "job"], pops, 64)
         before = servers.cpu_of(nodes)
-        servers.load(leader, "rpop", pops, pipeline)
+        servers.load(leader, ["RPOP", key], pops, pipeline)
         time.sleep(0.6)     # until all are settled
         return (servers.cpu_of(nodes) - before) * 1e6 / pops
 
-    for pipeline in 1, 16:
-        pairs = sorted(((cost_us("mylist", pipeline), cost_us("", pipeline))
-                        for _ in range(slices)), key=lambda pair: pair[0] / pair[1])
-        on, off = pairs[slices // 2]
-        print(f"RPOP at pipeline {pipeline} with redeliver, beside without: {on / off:.2f} "
-              f"({on:.2f} and {off:.2f} us)", flush=True)
+    # Sidekiq's pops are settled at once, and Celery's after a grace period.
+    for key in "queue:default", "celery":
+        for pipeline in 1, 16:
+            pairs = sorted(((cost_us(key, "", pipeline), cost_us(key, "none", pipeline))
+                            for _ in range(slices)), key=lambda pair: pair[0] / pair[1])
+            on, off = pairs[slices // 2]
+            print(f"RPOP {key} at pipeline {pipeline}, beside redeliver none: {on / off:.2f} "
+                  f"({on:.2f} and {off:.2f} us)", flush=True)
 
 
 def main() -> None:
