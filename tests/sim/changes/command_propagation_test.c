@@ -63,6 +63,8 @@ static struct model *setup(uint64_t seed)
     replica_init(&model->twin);
     replica_init(&model->copy);
     model->copy.db.now_ms = 1; /* nothing expires there */
+    /* By that clock any real sample is from the far future, which this version accepts. */
+    model->copy.db.keyspace.cluster_version = VERSION_0_8;
     model->thresholds = thresholds;
     model->bytes_max = INT32_MAX;
     model->version = VERSION_NEWEST;

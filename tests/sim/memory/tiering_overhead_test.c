@@ -112,7 +112,7 @@ TEST(the_log_is_released_without_a_round)
 TEST(a_disk_that_is_sized_by_the_manual_takes_one_tag)
 {
     enum { KEYS = 80, VALUE = 100000, ROOM = 2 << 20, LOG = 256 << 10, RESERVE = 3 << 19 };
-    struct several nodes = TIERED(4, 1, "snapshot-log-size", "256kb", "aof-segment-size", "128kb");
+    struct several nodes = TIERED(7, 1, "snapshot-log-size", "256kb", "aof-segment-size", "128kb");
     set_room(nodes.leader, ROOM);
     sim_disk_capacity_set(nodes.leader->node, 3 * (KEYS * VALUE + ROOM + LOG) + RESERVE);
     for (uint32_t i = 0; i < 3 * KEYS && test_failures == 0; i++) {

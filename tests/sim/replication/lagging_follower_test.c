@@ -162,7 +162,8 @@ static void restore_leader(const struct stage *stage)
     (void)connected(stage->leader);
 }
 
-static struct stage stage_of(uint32_t nodes, uint32_t mib, const char *name, const char *value)
+static struct stage stage_seeded(uint64_t seed, uint32_t nodes, uint32_t mib, const char *name,
+                                 const char *value)
 {
     const char *const options[] = { "partitions",
                                     "16",
@@ -175,7 +176,7 @@ static struct stage stage_of(uint32_t nodes, uint32_t mib, const char *name, con
                                     name,
                                     value,
                                     NULL };
-    struct stage stage = { .many = many_new(1, nodes, options), .keys = mib * PER_MIB };
+    struct stage stage = { .many = many_new(seed, nodes, options), .keys = mib * PER_MIB };
     stage.many->options = NULL;
     many_wait(stage.many, 5000);
     for (uint32_t i = 0; i < nodes; i++) {
@@ -190,6 +191,11 @@ static struct stage stage_of(uint32_t nodes, uint32_t mib, const char *name, con
     many_wait(stage.many, 2000);
     crash(&stage, stage.away);
     return stage;
+}
+
+static struct stage stage_of(uint32_t nodes, uint32_t mib, const char *name, const char *value)
+{
+    return stage_seeded(1, nodes, mib, name, value);
 }
 
 /* Three nodes hold so much, and one of them has gone away. */
@@ -570,7 +576,7 @@ TEST(a_follower_that_stops_gaining_loses_its_pin_and_raises_an_alert)
 /* The follower has begun to copy 2 MiB, which takes some seconds. */
 static struct stage stage_copying(bool has_log)
 {
-    struct stage stage = stage_of(3, 2, "max-data", "1gb");
+    struct stage stage = stage_seeded(5, 3, 2, "max-data", "1gb");
     cluster_on(stage.leader)->consensus->only_copies = !has_log;
     cluster_on(stage.leader)->consensus->copy_window_bytes = 3 * MIB / 2;
     write_values(&stage, (has_log ? 5 : 4) * PER_MIB);

@@ -382,7 +382,8 @@ TEST(a_deletion_of_many_keys_is_not_compared_with_a_write_of_many)
 
 TEST(a_split_sends_it_on_as_a_write)
 {
-    struct several nodes = four(11, "readindex");
+    /* With this seed a request is under way at the moment of the split. */
+    struct several nodes = four(12, "readindex");
     forbid_relays(&nodes);
     CHECK(says(nodes.leader, "RPUSH r job", ":1"));
     for (uint32_t ms = 0; nodes.first->minidb->shard.consensus->count == 2; ms++) {

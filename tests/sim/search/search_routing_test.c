@@ -390,7 +390,8 @@ TEST(answers_are_whole_while_groups_split_move_and_merge)
 TEST(a_short_query_passes_more_long_ones_than_may_run)
 {
     enum { CLIENTS = SEARCH_PAUSED_MAX + 3 };
-    struct machine *machine = lone_new();
+    /* With this seed the node reads the short query last. */
+    struct machine *machine = lone_seeded(2);
     struct sim_client *clients[CLIENTS];
     CHECK(begins(say(machine, CREATE), "+OK"));
     CHECK(begins(say(machine, FILL("d", 400, LONG_TEXT)), ":1"));
