@@ -49,7 +49,7 @@ struct delivery {
     /* The store's timer_ms and consensus->leadership_changes when the pop began. */
     uint64_t began_ms, leadership_changes;
     bool has_answer;
-    /* True if the answer was held up by a leader that was out of reach. */
+    /* True if the client left while a slow or changing leader held the answer up. */
     bool is_answer_late;
     uint32_t count;
     struct record records[];
@@ -196,8 +196,8 @@ static uint64_t now_of(const struct delivery *delivery)
     return delivery->deliveries->dispatch->shard->timer_ms;
 }
 
-/* Judges whether the answer is late.  Less is enough for that if the client is gone already, since
- * its job cannot run twice.  The pop itself may then be quick, after a wait behind others. */
+/* Judges whether the client has left because the answer was late.  Its job then cannot run twice.
+ * The pop itself may have been quick, after a wait behind others. */
 static void answer_time(struct delivery *delivery)
 {
     struct redelivery *redelivery = &delivery->deliveries->dispatch->redelivery;
@@ -206,8 +206,7 @@ static void answer_time(struct delivery *delivery)
         redelivery->unsteady_ms = now_of(delivery) + REDELIVER_RENEW_MS;
     }
     delivery->is_answer_late =
-        took_ms >= REDELIVER_RENEW_MS ||
-        (conn_is_gone(delivery->receipt.conn) && delivery->began_ms < redelivery->unsteady_ms);
+        conn_is_gone(delivery->receipt.conn) && delivery->began_ms < redelivery->unsteady_ms;
 }
 
 /* Returns true if the reply may carry popped elements, so that its arrival has to be tracked. */
@@ -221,7 +220,7 @@ static bool is_wanted(struct receipt *receipt, const struct reply *reply)
     receipt->ignores_subscribers = true;
     for (uint32_t i = 0; i < delivery->count; i++) {
         struct coverage coverage = delivery->records[i].coverage;
-        if (coverage.may_be_claimed || coverage.source == COVERED_BY_PATTERN) {
+        if (coverage.heeds_subscription) {
             receipt->ignores_subscribers = false;
         }
         if (!coverage.may_be_claimed) {
@@ -243,10 +242,22 @@ static bool has_failed_client(const struct delivery *delivery)
            receipt_is_doubted(&delivery->receipt);
 }
 
+static void arrivals_add(struct arrivals *arrivals, const struct record *record)
+{
+    struct buffer *names = &arrivals->names;
+    buffer_append(names, record->name, UNSETTLED_KEY_BYTES);
+    if (!record->coverage.heeds_subscription) {
+        char *place = names->data + arrivals->heedless_bytes;
+        memmove(names->data + names->size - UNSETTLED_KEY_BYTES, place, UNSETTLED_KEY_BYTES);
+        memcpy(place, record->name, UNSETTLED_KEY_BYTES);
+        arrivals->heedless_bytes += UNSETTLED_KEY_BYTES;
+    }
+}
+
 static void settle_later(struct deliveries *all, const struct record *record)
 {
     if (record->coverage.may_be_claimed) {
-        buffer_append(&all->arrived[0].names, record->name, UNSETTLED_KEY_BYTES);
+        arrivals_add(&all->arrived[0], record);
         all->arrived_bytes += UNSETTLED_KEY_BYTES;
     } else {
         buffer_append(&all->prompt, record->name, UNSETTLED_KEY_BYTES);
@@ -362,7 +373,7 @@ struct arrivals deliveries_take_arrived(struct dispatch *dispatch)
     memmove(all->arrived + 1, all->arrived, GRACE_LOOKS * sizeof(oldest));
     all->arrived[0] = arrivals_begin(dispatch);
     if (UNLIKELY(oldest.late_doubts != all->arrived[0].late_doubts)) {
-        buffer_free(&oldest.names);
+        oldest.names.size = oldest.heedless_bytes;
     }
     return oldest;
 }

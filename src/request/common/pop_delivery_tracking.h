@@ -64,6 +64,8 @@ struct arrivals {
     /* The keys of the records that keep the popped elements for redelivery, UNSETTLED_KEY_BYTES
      * each, owned by this struct. */
     struct buffer names;
+    /* So many bytes at its beginning are of workers that do not heed their subscription. */
+    size_t heedless_bytes;
     /* The store's timer_ms and two counters of server_stats, as they were at the start of this
      * period. */
     uint64_t since_ms, given_up, late_doubts;

@@ -40,11 +40,10 @@ static bool is_unclaimed_queue(struct slice bare)
            slice_begins(bare, "huey.redis.");
 }
 
-/* Returns true for a queue of RQ, and for Celery's default queue. */
-static bool is_claimed_queue(struct slice bare)
+static bool is_celery_queue(struct slice bare)
 {
-    struct slice queue = slice_make(bare.data, bare.size - coverage_priority_size(bare));
-    return slice_begins(bare, "rq:queue:") || slice_equal(queue, slice_from("celery"));
+    return slice_equal(slice_make(bare.data, bare.size - coverage_priority_size(bare)),
+                       slice_from("celery"));
 }
 
 /* A pattern that is too expensive to evaluate counts as a match, since redelivery loses nothing. */
@@ -57,10 +56,13 @@ struct coverage coverage_of(const char *patterns, struct slice bare, bool is_lis
             has_default = false;
         } else if (text_glob_match(word, bare, /* ignore_case= */ false) != TEXT_DIFFERS) {
             coverage.source = COVERED_BY_PATTERN;
+            coverage.heeds_subscription = true;
             return coverage;
         }
     }
-    if (has_default && (!coverage.may_be_claimed || is_claimed_queue(bare))) {
+    coverage.heeds_subscription = is_celery_queue(bare);
+    if (has_default && (!coverage.may_be_claimed || coverage.heeds_subscription ||
+                        slice_begins(bare, "rq:queue:"))) {
         coverage.source = COVERED_BY_DEFAULT;
     }
     return coverage;

@@ -24,6 +24,8 @@ struct coverage {
     /* False if the name is that of a library whose workers run a job without telling the server
      * first.  Their pops need no grace period. */
     bool may_be_claimed;
+    /* True if the worker may drop a job when its subscription ends, as Celery does. */
+    bool heeds_subscription;
 };
 
 /* Returns how a pop from `bare`, a key without its database prefix, is covered.  `patterns` is the

@@ -196,12 +196,21 @@ static void probe_judge(struct redeliver_task *probe)
     }
 }
 
+static bool is_to_settle(enum verb verb)
+{
+    return verb == SETTLE || verb == PROBE;
+}
+
 /* Handles the answer to a background write for pop redelivery, and schedules a retry after an
  * error.  If pushing elements back (RETURN) fails, that is left to a later scan for overdue
  * pops. */
 static void on_answer(struct answer_taker *taker, struct slice resp)
 {
     struct redeliver_task *task = OWNER_OF(taker, struct redeliver_task, taker);
+    if (is_to_settle(task->verb) && reply_begins(resp, "-MISCONF")) {
+        /* However long a disk stays full, that brings no job back. */
+        task->until_ms = task->dispatch->shard->timer_ms + POP_DOUBT_MS;
+    }
     bool is_repeated = task->verb != RETURN && reply_begins(resp, "-") &&
                        task->dispatch->shard->timer_ms < task->until_ms;
     task->state = is_repeated ? TASK_DUE : TASK_OVER;
@@ -213,11 +222,6 @@ static void on_answer(struct answer_taker *taker, struct slice resp)
     } else if (task->verb == PROBE && !is_repeated) {
         probe_answer(task);
     }
-}
-
-static bool is_to_settle(enum verb verb)
-{
-    return verb == SETTLE || verb == PROBE;
 }
 
 static struct redeliver_task *task_add(struct dispatch *dispatch, enum verb verb,
@@ -400,7 +404,8 @@ static bool takes_writes(const struct dispatch *dispatch, uint32_t partition)
 {
     const struct consensus *consensus = dispatch->shard->consensus;
     return leads(dispatch->shard, partition) && dispatch->holds == 0 &&
-           dispatch->pause_until_ms == 0 &&
+           dispatch->pause_until_ms == 0 && dispatch->shard->files == FILES_KEPT &&
+           !aof_is_full(dispatch->shard->aof) &&
            !consensus_is_stuck(consensus, consensus_replica(consensus, partition));
 }
 

@@ -12,6 +12,18 @@ static struct scene scene_of(const char *patterns)
     return (struct scene){ .nodes = several_with(1, 3, options) };
 }
 
+static struct scene scene_alone(void)
+{
+    struct machine *alone = machine_make(1);
+    option(alone, "appendfsync", "always");
+    start(alone);
+    return (struct scene){ .nodes = { .world = alone->world,
+                                      .count = 1,
+                                      .machines = { alone },
+                                      .leader = alone,
+                                      .second = alone } };
+}
+
 static void cut_clients(const struct machine *machine, bool cuts)
 {
     sim_net_block(machine->world, machine->node, NULL, cuts);
@@ -243,23 +255,79 @@ TEST(a_stop_returns_a_job_that_has_not_arrived)
 }
 
 /* Only Celery drops a job when its subscription ends. */
-TEST(disconnected_subscribers_cast_no_doubt_on_a_job_that_is_never_claimed)
+TEST(disconnected_subscribers_cast_doubt_only_on_the_jobs_of_celery)
 {
-    for (uint32_t is_claimed = 0; is_claimed < 2; is_claimed++) {
+    static const char *const keys[] = { "celery", "queue:a", "rq:queue:a" };
+    for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
         struct scene scene = scene_of("");
         struct machine *at = scene.nodes.first;
-        const char *key = is_claimed ? "celery" : "queue:a";
         (void)client_at(&scene, at, "SUBSCRIBE control\r\n");
         struct sim_client *worker = client_at(&scene, at, "PING\r\n");
-        CHECK_EQ(ask_about(&scene, "RPUSH", key, "job"), 1);
+        CHECK_EQ(ask_about(&scene, "RPUSH", keys[i], "job"), 1);
         CHECK_EQ(push_disconnect_all(at->minidb->dispatch.push, /* is_cut_off= */ false), 1);
-        say_about(worker, "LPOP", key);
+        say_about(worker, "LPOP", keys[i]);
         CHECK(strstr(hear(&scene, worker, 30), "job") != NULL);
         hang_up(&scene, worker);
         run_ms(&scene, BACK_MS);
-        CHECK_EQ(ask_about(&scene, "LLEN", key, ""), is_claimed);
+        CHECK_EQ(ask_about(&scene, "LLEN", keys[i], ""), i == 0);
         scene_free(&scene);
     }
+}
+
+TEST(so_it_is_with_the_jobs_of_just_before)
+{
+    struct scene scene = scene_of("");
+    struct machine *at = scene.nodes.first;
+    (void)client_at(&scene, at, "SUBSCRIBE control\r\n");
+    (void)client_at(&scene, at,
+                    "RPUSH celery a b\r\nRPUSH rq:queue:a a b\r\nLPOP celery\r\nLPOP rq:queue:a\r\n"
+                    "LPOP celery\r\nLPOP rq:queue:a\r\n");
+    run_ms(&scene, 150);
+    CHECK_EQ(push_disconnect_all(at->minidb->dispatch.push, /* is_cut_off= */ false), 1);
+    run_ms(&scene, BACK_MS);
+    CHECK_EQ(count_of(&scene, "LLEN celery\r\n"), 2);
+    CHECK_EQ(count_of(&scene, "LLEN rq:queue:a\r\n"), 0);
+    scene_free(&scene);
+}
+
+/* Its machine does not acknowledge the reply, as when it resets the connection. */
+TEST(a_client_that_leaves_after_a_slow_answer_brings_no_job_back)
+{
+    struct scene scene = scene_alone();
+    struct machine *at = scene.nodes.leader;
+    struct sim_client *worker = client_at(&scene, at, "RPUSH queue:a job\r\n");
+    run_ms(&scene, REDELIVER_RENEW_MS);
+    sim_world_options(scene.nodes.world)->sync_ns = 1600 * (uint64_t)MS;
+    cut_clients(at, true);
+    say(worker, "LPOP queue:a\r\n");
+    run_ms(&scene, 100);
+    sim_world_options(scene.nodes.world)->sync_ns = MS;
+    run_ms(&scene, 1700);
+    hang_up(&scene, worker);
+    cut_clients(at, false);
+    run_ms(&scene, 2 * (uint64_t)BACK_MS);
+    CHECK_EQ(count_of(&scene, "LLEN queue:a\r\n"), 0);
+    scene_free(&scene);
+}
+
+/* Without its directory a node refuses even the writes that free memory. */
+TEST(nor_does_a_long_refusal_of_writes)
+{
+    struct scene scene = scene_alone();
+    struct machine *at = scene.nodes.leader;
+    struct sim_client *worker = client_at(&scene, at, "RPUSH celery job\r\n");
+    cut_clients(at, true);
+    say(worker, "LPOP celery\r\n");
+    run_ms(&scene, 30);
+    sim_disk_move_dir(at->node, "/data", "/away");
+    run_ms(&scene, 2000);
+    cut_clients(at, false);
+    run_ms(&scene, 2 * (uint64_t)POP_DOUBT_MS);
+    sim_disk_move_dir(at->node, "/away", "/data");
+    run_ms(&scene, 2 * (uint64_t)BACK_MS);
+    CHECK(begins(call(&scene, at->client, "SET k v\r\n"), "+OK"));
+    CHECK_EQ(count_of(&scene, "LLEN celery\r\n"), 0);
+    scene_free(&scene);
 }
 
 TEST(the_default_refuses_no_pop_of_a_client_that_does_not_read)
