@@ -62,6 +62,8 @@ static struct value run(struct copy *copy, uint32_t argc, const struct slice *ar
         keyspace_init(*keyspace, PARTITIONS_MIN, 1);
         (*keyspace)->slot_shift = SLOT_BITS; /* all keys lie in the first partition */
         kv_set_time((*keyspace)->partitions[0], NOW_MS);
+        /* By that clock any real sample is from the far future, which this version accepts. */
+        (*keyspace)->cluster_version = VERSION_0_8;
     }
     struct value value = { .type = '-', .text = WORD("no such command") };
     struct command_stats_delta stats = { 0 };
