@@ -216,7 +216,9 @@ static uint32_t databases_digest(const struct database_set *databases)
     return (uint32_t)(is_mask ? databases->words[0] : hash_bytes(databases, sizeof(*databases), 0));
 }
 
-bool import_begin(struct import *import, uint64_t source)
+/* Runs that treat existing keys differently have different checkpoints. */
+static bool checkpoint_open(const struct import *import, enum cli_existing existing,
+                            uint64_t source, struct cli_resume *out)
 {
     char to[128];
     char from[CLI_PATH_BYTES + 64];
@@ -225,10 +227,30 @@ bool import_begin(struct import *import, uint64_t source)
     /* realpath returns NULL if the source is a network address instead of a file. */
     const char *real = realpath(import->from, path);
     (void)snprintf(from, sizeof(from), "%s %d %u%s", real != NULL ? real : import->from,
-                   (int)import->options->existing, databases_digest(&import->options->databases),
+                   (int)existing, databases_digest(&import->options->databases),
                    import->options->follows ? " follows" : "");
+    return cli_resume_open(out, from, to, source);
+}
+
+/* Adding --replace to a run that was refused must not get round the refusal. */
+static bool may_replace(struct import *import, uint64_t source)
+{
+    if (!import->options->follows || import->options->existing != CLI_EXISTING_REPLACE) {
+        return true;
+    }
+    bool is_allowed =
+        !checkpoint_open(import, CLI_EXISTING_NONE, source, &import->resume) || may_go_on(import);
+    cli_resume_free(&import->resume);
+    return is_allowed;
+}
+
+bool import_begin(struct import *import, uint64_t source)
+{
     struct cli_resume *resume = &import->resume;
-    if (cli_resume_open(resume, from, to, source)) {
+    if (!may_replace(import, source)) {
+        return false;
+    }
+    if (checkpoint_open(import, import->options->existing, source, resume)) {
         resume->was_ready &= import->options->follows;
         import->is_resumed = still_there(import);
         import->owns_all = import->is_resumed && resume->key.size > 0 &&

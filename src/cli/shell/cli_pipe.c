@@ -12,6 +12,7 @@
  */
 #include "cli/cli.h"
 
+#include "base/database_set.h"
 #include "base/mem.h"
 #include "base/text.h"
 
@@ -47,7 +48,8 @@ struct pipe_run {
     } sent[PIPE_WINDOW];
     uint64_t begun, ended, errors; /* commands */
     uint64_t awaited;              /* nothing is sent until so many commands have ended */
-    uint64_t databases; /* the server has at least so many, so their SELECT is not awaited */
+    /* The server has accepted a SELECT of these, so another one is not awaited. */
+    struct database_set accepted;
     struct buffer out;
     struct cli_args args;
     uint64_t started_ms, shown_ms;
@@ -124,7 +126,9 @@ static void request_run(struct pipe_run *run, const struct slice *args, uint32_t
         if (count != 2 || !select_is_plain(args[1], &command->database)) {
             command->database = UINT64_MAX;
         }
-        run->awaited = command->database < run->databases ? run->awaited : run->begun;
+        bool is_known = command->database < DATABASES_MAX &&
+                        database_set_has(&run->accepted, command->database);
+        run->awaited = is_known ? run->awaited : run->begun;
     }
     if (!run->is_serial) {
         cli_request(&conn->output, args, count);
@@ -270,9 +274,9 @@ static void reply_take(struct pipe_run *run)
         }
         return;
     }
-    if (command.is_select && command.database != UINT64_MAX && command.database >= run->databases &&
+    if (command.is_select && command.database < DATABASES_MAX &&
         slice_equal(cli_text(reply, 0), slice_from("OK"))) {
-        run->databases = command.database + 1;
+        database_set_add(&run->accepted, command.database);
     }
     if (command.needs_all_nodes) {
         failed_nodes_report(run, command.line);

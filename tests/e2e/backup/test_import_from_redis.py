@@ -1120,6 +1120,8 @@ class Following(Case):
         self.assertEqual(state(NODE.port), state(source.port))
 
     def test_same_command_spares_what_was_written_after_the_switch(self):
+        # Under nohup, the import would inherit that the signal is ignored.
+        self.addCleanup(signal.signal, signal.SIGHUP, signal.signal(signal.SIGHUP, signal.SIG_DFL))
         for options, writes in (([], "SET a new; SET order 1"), (["--replace"], "SET a new"),
                                 (["--replace"], "DEL a; SET order 1")):
             with self.subTest(writes), Source(self.name) as source:
@@ -1131,6 +1133,7 @@ class Following(Case):
                 send(NODE.port, lines(writes))
                 written = state(NODE.port)
                 self.fails("add --resume", "import", "--follow", *options, source.address)
+                self.fails("add --resume", "import", "--follow", "--replace", source.address)
                 self.assertEqual(state(NODE.port), written)
 
     def test_it_deletes_nothing_in_a_cluster_that_was_filled_anew(self):

@@ -237,6 +237,10 @@ class Bulk(CliCase):
                 result = self.run_cli(*options, stdin=text)
                 self.assertEqual((result.returncode, self.server.command("GET", "k")), (1, b"v"))
                 self.assertIn("the rest is not sent", result.stderr)
+        self.server.command("ACL", "SETUSER", "two", "on", "nopass", "~*", "+@all", "db=0,3")
+        result = self.run_cli("--user", "two", "-a", "x",
+                              stdin="SELECT 3\nSELECT 0\nSELECT 1\nFLUSHDB\n")
+        self.assertEqual((result.returncode, self.server.command("GET", "k")), (1, b"v"))
         result = self.run_cli("--pipe", stdin=resp("SELECT", "5000") + resp("FLUSHDB"))
         self.assertEqual((result.stdout, result.returncode), ("errors: 1, replies: 1\n", 1))
         self.check(["--pipe"], "errors: 0, replies: 400\n",
