@@ -171,6 +171,13 @@ class Rendering(harness.TestCase):
     def test_an_upgrade_by_helm_needs_no_rights_and_always_an_answer(self):
         self.assertNotRegex(str(self.objects("--is-upgrade")), "Role|Token'?: {|MINIDB_STATEFULSET")
 
+    def test_what_is_forgotten_in_the_values_or_left_out_destroys_nothing(self):
+        text = str(self.objects("--set", "options.recover=salvage,options.data-moved=true,"
+                                "backup.enabled=true"))
+        self.assertIn("{'name': 'MINIDB_RECOVER', 'value': 'salvage'}", text)
+        self.assertIn("{'name': 'MINIDB_DATA_MOVED', 'value': 'yes'}", text)
+        self.assertNotRegex(text, "--recover|--data-moved|--retain")
+
     def test_pods_share_no_host_while_another_is_usable(self):
         pod = self.objects()["StatefulSet", ""]["spec"]["template"]["spec"]
         self.assertEqual({rule["topologyKey"]: (rule["whenUnsatisfiable"],

@@ -58,7 +58,8 @@ storage:
 # A pod that keeps a continuous backup on a volume of its own, with metrics on port 9122.
 backup:
   enabled: false
-  retain: 7d
+  # How far back it restores.  Empty: as before, at first 7d.
+  retain: ""
   # Lets it go on with another cluster than the one that it has copied.  Its log gives the id.
   newSource: ""
   # A base for each day, and all changes.

@@ -61,8 +61,10 @@ spec:
             {{- end }}
             - backup
             - --follow
+            {{- with $backup.retain }}
             - --retain
-            - {{ $backup.retain | default "7d" }}
+            - {{ . }}
+            {{- end }}
             {{- with $backup.newSource }}
             - --new-source
             - {{ quote . }}
@@ -91,8 +93,10 @@ spec:
             - minidb-offsite
             - --every
             - "20"
+            {{- with $offsite.retain | default $backup.retain }}
             - --retain
-            - {{ $offsite.retain | default $backup.retain | default "7d" }}
+            - {{ . }}
+            {{- end }}
             - --metrics-file
             - /run/offsite/metrics
             - /backup

@@ -64,7 +64,7 @@ spec:
             - $(POD).{{ include "minidb.domain" . }}
             - {{ include "minidb.firstNodes" . }}
             - --zone=$(ZONE)
-            {{- range $option, $value := .Values.options }}
+            {{- range $option, $value := omit .Values.options "recover" "data-moved" }}
             - {{ printf "--%s=%s" $option (include "minidb.optionValue" $value) | quote }}
             {{- end }}
           env:
@@ -76,6 +76,10 @@ spec:
               valueFrom: {secretKeyRef: {name: {{ include "minidb.secret" . }}, key: password}}
             - name: MINIDB_CLUSTER_SECRET
               valueFrom: {secretKeyRef: {name: {{ include "minidb.secret" . }}, key: cluster-secret}}
+            {{- /* As variables these act once, and as flags at every start. */}}
+            {{- range $option, $value := pick .Values.options "recover" "data-moved" }}
+            - {name: MINIDB_{{ $option | replace "-" "_" | upper }}, value: {{ include "minidb.optionValue" $value | quote }}}
+            {{- end }}
             # The kubelet probes the pod's address, of whichever family.
             - {name: MINIDB_HOST, value: "0.0.0.0 -::"}
             # As variables: `options` overrides them, and an earlier release passes over them.
