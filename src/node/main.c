@@ -380,7 +380,7 @@ static int unread_data_check(const struct config *config, struct io *io, struct 
         error,
         "%s has data, which a node with appendonly no neither loads nor adds to. To serve "
         "it, start with --appendonly yes. For an empty node that keeps nothing, name "
-        "another --data-dir",
+        "another --data-dir, or empty this one",
         config->data_dir);
     return -EEXIST;
 }

@@ -82,7 +82,7 @@ int node_tier_check_limit(const struct node *node, char *error, size_t error_siz
     enum config_maxmemory_policy policy = node->config->maxmemory_policy;
     bool evicts = policy == MAXMEMORY_ALLKEYS_LRU || policy == MAXMEMORY_ALLKEYS_LFU ||
                   policy == MAXMEMORY_ALLKEYS_RANDOM ||
-                  (policy != MAXMEMORY_NOEVICTION && stats.volatile_keys > 0);
+                  (policy != MAXMEMORY_NOEVICTION && stats.volatile_keys > stats.keys / 2);
     uint64_t limit = container_max_data(node);
     if (!evicts || limit == 0 || stats.data_bytes <= limit ||
         stats.data_bytes - limit <= max_u64(limit, START_EXCESS_BYTES)) {

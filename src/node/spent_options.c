@@ -24,7 +24,7 @@ static void spent_log(struct node *node, const char *option)
 {
     log_event(node->log, LOG_WARN, "option_spent", LOG_STR("option", option),
               LOG_STR("meaning", "an earlier start has had it, so it has no effect: remove it. It "
-                                 "acts again as a flag, or after a start without it"));
+                                 "acts again as a flag, or once the node has served without it"));
 }
 
 void spent_options_drop(struct node *node)

@@ -129,7 +129,7 @@ static const char *displacement_of(const struct file_watch *watch, enum io_place
     if (place == IO_PLACE_OTHER) {
         return "the path of the data directory leads to another directory";
     }
-    if (place == IO_PLACE_SUCCESSOR && needed_files_have_meta(&watch->needed)) {
+    if (place == IO_PLACE_SUCCESSOR && needed_files_are_found(&watch->needed)) {
         /* It may be a backup that is meant for the next start. */
         return "a directory with other data has taken the place of the data directory";
     }

@@ -304,9 +304,9 @@ enum needed_verdict needed_files_judge(struct needed_files *needed, uint32_t i,
     return was_known ? NEEDED_CHANGED : NEEDED_FINE;
 }
 
-bool needed_files_have_meta(const struct needed_files *needed)
+bool needed_files_are_found(const struct needed_files *needed)
 {
-    for (unsigned i = 0; i < DATA_DIR_COPIES; i++) {
+    for (uint32_t i = 0; i < needed->count; i++) {
         if (needed->items[i].size > 0) {
             return true;
         }

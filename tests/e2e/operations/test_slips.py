@@ -140,10 +140,11 @@ class Cache(Case):
         with self.server(*CACHE, "--maxmemory", "16gb") as server:
             for number in range(300):
                 self.assertEqual(server.command("SETRANGE", number, 499999, "v"), 500000)
+            self.assertEqual(server.command("SET", "session", "v", "EX", 3600), b"OK")
         slip = (*CACHE, "--maxmemory", "16mb")
         self.assertIn("most keys would be evicted", self.refused(self.server(*slip)))
         with self.server(*slip, "--maxmemory-policy", "volatile-lru") as server:
-            self.assertEqual(server.command("DBSIZE"), 300)
+            self.assertEqual(server.command("EXISTS", *range(300)), 300)
         with self.server(*slip, "--maxmemory-policy", "noeviction") as server:
             self.assertEqual(server.command("CONFIG", "SET", "maxmemory-policy", CACHE[1]), b"OK")
             harness.await_true("it shrinks", lambda: server.command("DBSIZE") < 40)
