@@ -447,6 +447,8 @@ def feed(port: int) -> dict:
 def doctor(port: int) -> dict:
     """The doctor exits with status 2 if it is to skip a check that it does not have."""
     words = ("minidb-cli", str(port), "doctor")
+    # This gives a finding that a command mends.
+    run("minidb-cli", str(port), "CONFIG", "SET", "appendfsync", "everysec")
     return {"verdict": shape(json.loads(run(*words, "--json").stdout)),
             "checks": [name for name in CHECKS if run(*words, "--skip", name).returncode != 2]}
 
