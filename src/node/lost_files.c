@@ -10,14 +10,16 @@
 /* A stop gives up on a repair that has made no progress for this long. */
 enum { STOP_PATIENCE_MS = 10000 };
 
-/* Once the repair has been stuck, writes stay refused until it has succeeded. */
+/* Once writes are refused, they stay so until the files have been looked at and saved again. */
 static enum files_state state_of(const struct node *node)
 {
     const struct scrub_mend *mend = &node->scrub.mend;
-    if (node->lost_files.watch.displaced != NULL) {
+    const struct file_watch *watch = &node->lost_files.watch;
+    if (watch->displaced != NULL ||
+        (node->shard.files == FILES_DISPLACED && !file_watch_is_settled(watch))) {
         return FILES_DISPLACED;
     }
-    bool is_stuck = mend->obstacle != NULL || node->shard.files == FILES_UNSAVED;
+    bool is_stuck = mend->obstacle != NULL || node->shard.files != FILES_KEPT;
     return is_stuck && scrub_mend_has_loss(mend) ? FILES_UNSAVED : FILES_KEPT;
 }
 
@@ -40,8 +42,8 @@ void lost_files_step(struct node *node)
 {
     file_watch_step(&node->lost_files.watch);
     enum files_state before = node->shard.files;
-    if (UNLIKELY((before == FILES_DISPLACED) != (node->lost_files.watch.displaced != NULL))) {
-        set_displaced(node, before != FILES_DISPLACED);
+    if (UNLIKELY(before == FILES_DISPLACED || node->lost_files.watch.displaced != NULL)) {
+        set_displaced(node, node->lost_files.watch.displaced != NULL);
     }
     enum files_state state = state_of(node);
     if (LIKELY(state == before)) {
@@ -50,7 +52,7 @@ void lost_files_step(struct node *node)
     node->shard.files = state;
     if (state == FILES_KEPT) {
         log_event(node->log, LOG_INFO, "files_usable", LOG_STR("writes", "accepted"));
-    } else {
+    } else if (before != FILES_DISPLACED) {
         log_event(node->log, LOG_ERROR, "files_lost", LOG_STR("data_dir", node->config->data_dir),
                   LOG_STR("reason", reason_of(node)), LOG_STR("writes", "refused"),
                   LOG_STR("meaning", "memory may be the only copy: do not restart this node"));

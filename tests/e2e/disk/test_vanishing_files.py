@@ -140,8 +140,9 @@ class Standalone(harness.TestCase):
         self.assertEqual(backup.returncode, 0, backup.stderr)
         self.assertFalse(data_of(server).exists())
         data_of(server).mkdir()
-        await_mended(server)
-        self.write(server, 1)
+        # The first write that is accepted has to survive a crash, with all before it.
+        harness.await_true("it writes", lambda: server.command("SET", self.written, "v") == b"OK")
+        self.written += 1
         server.kill()
         self.check_restart(server)
 
