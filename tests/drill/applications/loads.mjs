@@ -9,7 +9,10 @@ const { library, name, addresses, journal, modules, limiter } = JSON.parse(proce
 const require = createRequire(modules + "/");
 const nodes = addresses.map(([host, port]) => ({ host, port }));
 const hasSentinels = nodes.length > 1;
-const ioredisOptions = hasSentinels ? { sentinels: nodes, name: "mymaster" } : nodes[0];
+// After MOVING it would stay at another node, while the drill judges it as a client of this one.
+const ioredisOptions = hasSentinels
+    ? { sentinels: nodes, name: "mymaster" }
+    : { ...nodes[0], maintNotifications: "disabled" };
 const file = openSync(journal, "a");
 
 const now = () => Number(process.hrtime.bigint() / 1000n);

@@ -163,8 +163,8 @@ def celery():
     # kombu 5.2 stops polling for good when Python frees a connection that has once been refused.
     del redis.Connection.__del__
     scheme = "sentinel" if HAS_SENTINELS else "redis"
-    # Each client has Celery's default queue to itself, in the database with its node's number.
-    database = int("".join(filter(str.isdigit, NAME)) or 0)
+    # Each client has Celery's default queue to itself, in a database that nobody flushes.
+    database = 8 + int("".join(filter(str.isdigit, NAME)) or 0)
     app = Celery(broker=";".join(f"{scheme}://{host}:{port}/{database}"
                                  for host, port in ADDRESSES))
     app.conf.broker_transport_options = {"master_name": "mymaster"}
