@@ -1,7 +1,7 @@
 /*
  * isolation_sim.c — one client's trouble, or one fault, stays where it is.
  *
- * A seed draws a cluster of one, three or five whole nodes, their limits, and one trouble
+ * A seed draws a cluster of one, two, three or five whole nodes, their limits, and one trouble
  * (isolation/iso_plan.c): clients that flood, stall or never read; a cut link, a group without
  * majority or a slow disk; or clients that run into such a fault.  Bystanders at all nodes use the
  * groups that the fault spares, before, during and after the trouble.

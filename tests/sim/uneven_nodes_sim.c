@@ -3,7 +3,7 @@
  *
  *   uneven_nodes_sim [first seed] [count] [--trace] [--first]
  *
- * A life fills three to six nodes, evenly or with one large tag.  Then nodes join, restart, die,
+ * A life fills two to six nodes, evenly or with one large tag.  Then nodes join, restart, die,
  * return, are replaced, drained and forgotten, and the operator changes the groups and the
  * replication factor.  A change often begins before the last one has ended.  The client only
  * overwrites, so the data keeps its size, and nobody says FORCE.
@@ -17,13 +17,14 @@
 
 #include "base/prng.h"
 #include "control/status/capacity_check.h"
+#include "support/two_node_seeds.h"
 
 enum { LIMIT = 160 * KIB, NODES_MAX = 9, CHANGES = 6, REST_MS = 12000 };
 
 struct life {
     struct prng prng;
     struct sized sized;
-    bool is_traced;
+    bool is_traced, began_with_two;
     /* This node is dead, and still a member.  NODES_MAX: none is. */
     uint32_t dead;
 };
@@ -184,6 +185,10 @@ static void ending_check(struct life *life)
     for (uint32_t i = 0; i < many->count; i++) {
         limit_set(many->machines[i], 100 * (uint64_t)LIMIT);
     }
+    /* A life that began with two nodes may have drained one. */
+    for (uint32_t i = 0; life->began_with_two && i < 2; i++) {
+        (void)sized_add(&life->sized, 100 * (uint64_t)LIMIT);
+    }
     serve_for(life, REST_MS);
     struct host_moves moves = moves_on(many->machines[0]);
     for (uint32_t i = 0; i < 60 && moves.running + moves.waiting > 0; i++) {
@@ -203,12 +208,15 @@ static void ending_check(struct life *life)
 static bool live(uint64_t seed, bool is_traced, struct totals *totals)
 {
     static const char *const layouts[] = { "on-demand", "on-demand", "auto", "8", "1" };
-    struct life life = { .is_traced = is_traced, .dead = NODES_MAX };
+    struct life life = { .is_traced = is_traced,
+                         .began_with_two = life_has_two_nodes(seed),
+                         .dead = NODES_MAX };
     prng_init(&life.prng, seed);
     const char *const options[] = { "partitions", "16", "groups",
                                     layouts[below(&life, ARRAY_COUNT(layouts))], NULL };
     test_failures = 0;
-    life.sized = sized_new(seed, 3 + (uint32_t)below(&life, 4), LIMIT, options);
+    uint32_t nodes = 3 + (uint32_t)below(&life, 4);
+    life.sized = sized_new(seed, life.began_with_two ? 2 : nodes, LIMIT, options);
     struct sized *sized = &life.sized;
     for (uint32_t i = 0; i < sized->many->count; i++) {
         limit_set(sized->many->machines[i], LIMIT + below(&life, 2) * below(&life, LIMIT / 2));

@@ -2,6 +2,7 @@
  * iso_nodes.c — the nodes of a life: their options, their faults, their memory, and their turns.
  */
 #include "base/assert.h"
+#include "base/compare.h"
 #include "base/mem.h"
 #include "io/io_chaos.h"
 #include "io/log.h"
@@ -277,7 +278,7 @@ static bool tags_place(struct iso *iso)
         (void)snprintf(tag.name, sizeof(tag.name), "{%u}", i % 1000);
         uint32_t partition = route(iso, &conn, &tag);
         is_whole = partition < ISO_TAGS && tag.leader < iso->plan.nodes &&
-                   __builtin_popcount(tag.replicas) == (iso->plan.nodes == 1 ? 1 : 3);
+                   (uint32_t)__builtin_popcount(tag.replicas) == min_u64(iso->plan.nodes, 3);
         if (is_whole && !iso_has(found, partition)) {
             iso->tags[partition] = tag;
             found |= 1u << partition;

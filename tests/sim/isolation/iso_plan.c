@@ -7,6 +7,7 @@
 #include "base/compiler.h"
 #include "isolation/iso.h"
 #include "support/local_read_seeds.h"
+#include "support/two_node_seeds.h"
 
 #define READS_LARGE "EVAL return(redis.call('GET',KEYS[1])) 1 @1large"
 #define COUNTS "EVAL return(redis.call('INCR',KEYS[1])) 1 @1count"
@@ -80,6 +81,10 @@ static void cluster_draw(struct iso *iso)
     uint32_t shape = first + iso_draw(iso, (uint32_t)ARRAY_COUNT(shapes) - first);
     iso->plan.nodes = shapes[shape].nodes;
     iso->plan.groups = shapes[shape].groups;
+    /* A fault of either of two nodes spares no group. */
+    if (iso->plan.nodes > 1 && trouble->fault == ISO_NO_FAULT && life_has_two_nodes(iso->seed)) {
+        iso->plan.nodes = 2;
+    }
 }
 
 void iso_plan_draw(struct iso *iso)
