@@ -6,7 +6,7 @@
  *
  *   OPEN  ->  WRITE ... (aux, blocks, then the footer)  ->  SYNC
  *         ->  VERIFY ... (read back, decode)  ->  CLOSE  ->  RENAME  ->  SYNC_DIR
- *         ->  LIST  ->  PRUNE ... (old generations)  ->  DONE
+ *         ->  LIST  ->  PRUNE ... (old generations)  ->  RECLAIM  ->  DONE
  *
  * A file that is fed gets its HEADER once more before the SYNC.  One that is kept open is indexed
  * while it is verified, and has a REOPEN before the RENAME.  One that needs a certain room has a
@@ -14,8 +14,9 @@
  *
  * Anything that goes wrong before the rename leads to ABANDON: close, delete, sync the directory,
  * FAILED.  A file system may keep the blocks of a deleted file until that sync, and a file that did
- * not fit has all that were free.  Failing to delete an old generation is not a failure: it is
- * tried again by the next snapshot.
+ * not fit has all that were free.  RECLAIM is the same sync for an old generation, whose blocks the
+ * next file may need.  Failing to delete an old generation is not a failure: it is tried again by
+ * the next snapshot.
  *
  * Only the loop's thread runs this; encoding and verifying are done in bounded steps.
  *
@@ -38,6 +39,8 @@ enum {
     PATH_BYTES_MAX = 4096,
     VERIFY_BYTES = 256 << 10, /* read back, and checked, at a time */
     KEEP_BYTES = 1 << 20,     /* capacity a buffer keeps for the next snapshot */
+    /* Smaller files are not worth a RECLAIM.  The next sync of the directory frees their blocks. */
+    RECLAIM_BYTES_MIN = 1 << 20,
 };
 
 enum phase {
@@ -54,6 +57,7 @@ enum phase {
     PHASE_SYNC_DIR,
     PHASE_LIST,
     PHASE_PRUNE,
+    PHASE_RECLAIM,
     PHASE_DONE,
     PHASE_ABANDON_CLOSE,
     PHASE_ABANDON_DELETE,
@@ -297,6 +301,7 @@ enum snapshot_state snapshot_writer_state(const struct snapshot_writer *writer)
     case PHASE_SYNC_DIR:
     case PHASE_LIST:
     case PHASE_PRUNE:
+    case PHASE_RECLAIM:
     case PHASE_ABANDON_CLOSE:
     case PHASE_ABANDON_DELETE:
     case PHASE_ABANDON_SYNC_DIR:
@@ -453,7 +458,7 @@ static void on_error(struct snapshot_writer *writer, int error)
 {
     if (writer->phase == PHASE_LOOK) {
         open_start(writer); /* the disk cannot tell, so the writes will */
-    } else if (writer->phase == PHASE_LIST) {
+    } else if (writer->phase == PHASE_LIST || writer->phase == PHASE_RECLAIM) {
         finish(writer, PHASE_DONE);
     } else if (writer->phase == PHASE_PRUNE) {
         prune_next(writer);
@@ -542,6 +547,9 @@ void snapshot_writer_on_event(struct snapshot_writer *writer, const struct io_ev
         break;
     case PHASE_PRUNE:
         prune_next(writer);
+        break;
+    case PHASE_RECLAIM:
+        finish(writer, PHASE_DONE);
         break;
     case PHASE_ABANDON_CLOSE:
         delete_start(writer);
@@ -732,9 +740,13 @@ static void prune_start(struct snapshot_writer *writer, int64_t names_count)
     for (int64_t i = 0; i < names_count; i++, name += strlen(name) + 1) {
         ours += is_ours(writer, name, &file);
     }
+    if (ours <= SNAPSHOT_GENERATIONS) {
+        finish(writer, PHASE_DONE);
+        return;
+    }
     writer->phase = PHASE_PRUNE;
     writer->name_at = 0;
-    writer->prune_count = ours > SNAPSHOT_GENERATIONS ? ours - SNAPSHOT_GENERATIONS : 0;
+    writer->prune_count = ours - SNAPSHOT_GENERATIONS;
     prune_next(writer);
 }
 
@@ -751,5 +763,9 @@ static void prune_next(struct snapshot_writer *writer)
             return;
         }
     }
-    finish(writer, PHASE_DONE);
+    if (writer->written_bytes >= RECLAIM_BYTES_MIN) {
+        sync_dir_start(writer, PHASE_RECLAIM);
+    } else {
+        finish(writer, PHASE_DONE);
+    }
 }
