@@ -34,7 +34,7 @@ struct log_rules {
 static const struct log_rules *rules_of(const struct snapshots *snapshots);
 static bool awaits_index(const struct snapshots *snapshots);
 static void round_finish(struct snapshots *snapshots);
-static void release_after_single(struct snapshots *snapshots);
+static void release_after_file(struct snapshots *snapshots);
 static void release_step(struct snapshots *snapshots);
 static void group_begin_next(struct snapshots *snapshots);
 static void single_begin(struct snapshots *snapshots);
@@ -429,8 +429,8 @@ static void group_end(struct snapshots *snapshots)
     group->snapshot_index = meta.index;
     group->snapshot_sequence = snapshots->view_covers;
     schedule_file_done(&snapshots->schedule, snapshots->group, snapshots->view_bytes);
-    if (snapshots->is_single) {
-        release_after_single(snapshots);
+    if (snapshots->is_single || tier_is_on(snapshots->shard->tier)) {
+        release_after_file(snapshots);
     }
 }
 
@@ -482,7 +482,7 @@ static void release_log(struct snapshots *snapshots)
 }
 
 /* A release costs a member a sync, and frees only whole segments.  So one for each is enough. */
-static void release_after_single(struct snapshots *snapshots)
+static void release_after_file(struct snapshots *snapshots)
 {
     uint64_t segment = aof_stats(snapshots->shard->aof).segment_number;
     if (segment != snapshots->segment_at_release && snapshots->release == RELEASE_NONE) {

@@ -7,7 +7,8 @@
  * partition still needs it.
  *
  * A node with `max-data` also writes single files, between rounds and within them, so that values
- * can leave its memory (disk_tier/tier.h).  Those release the log too.
+ * can leave its memory (disk_tier/tier.h).  There each file releases the log, also one of a round:
+ * a small partition may be all that holds it, and the large one behind it needs the space.
  *
  * A member's log holds more than entries, so it is released in steps:
  *
@@ -57,7 +58,7 @@ struct snapshots {
     uint64_t release_synced;   /* ... when everything up to here is synced */
     uint64_t members_index;    /* the meta file holds the members as of this entry */
     uint64_t retry_at_ms;      /* after a failure: not before this */
-    /* The log was writing to this segment when a single file last released it. */
+    /* The log was writing to this segment when a file last released it. */
     uint64_t segment_at_release;
     /* results */
     bool has_failed; /* in this round */

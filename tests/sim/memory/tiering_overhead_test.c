@@ -109,10 +109,11 @@ TEST(the_log_is_released_without_a_round)
 }
 
 /* The rule is that of SIZING.md.  At this scale the reserve and spare segments count too. */
-TEST(a_disk_that_is_sized_by_the_manual_takes_one_tag)
+static void check_sized_disk(uint64_t seed)
 {
     enum { KEYS = 80, VALUE = 100000, ROOM = 2 << 20, LOG = 256 << 10, RESERVE = 3 << 19 };
-    struct several nodes = TIERED(7, 1, "snapshot-log-size", "256kb", "aof-segment-size", "128kb");
+    struct several nodes =
+        TIERED(seed, 1, "snapshot-log-size", "256kb", "aof-segment-size", "128kb");
     set_room(nodes.leader, ROOM);
     sim_disk_capacity_set(nodes.leader->node, 3 * (KEYS * VALUE + ROOM + LOG) + RESERVE);
     for (uint32_t i = 0; i < 3 * KEYS && test_failures == 0; i++) {
@@ -123,6 +124,16 @@ TEST(a_disk_that_is_sized_by_the_manual_takes_one_tag)
         CHECK(replies(nodes.leader, line, "$-1"));
     }
     end_well(&nodes);
+}
+
+/* It holds for any seed.  With the first two, a snapshot begins before the log has happened to sync
+ * the directory, and needs the blocks of a deleted generation.  With the last, the partition that
+ * holds the scripts keeps so much log that its release cannot wait for the end of the round. */
+TEST(a_disk_that_is_sized_by_the_manual_takes_one_tag)
+{
+    check_sized_disk(1);
+    check_sized_disk(4);
+    check_sized_disk(24);
 }
 
 static void count_warning(void *owner, const char *event, const struct log_field *fields)
