@@ -214,6 +214,8 @@ struct sending {
 struct copy_progress {
     uint64_t to;
     uint32_t group;
+    /* The log index that the receiver has asked for, which is the same in all of one job. */
+    uint64_t asked_index;
     /* The total size (kv_whole_bytes) of the partitions that have been sent completely. */
     uint64_t bytes;
     uint64_t until_ms;
@@ -313,10 +315,12 @@ bool jobs_stop(struct snapshot_transfers *transfers);
 bool transfers_have_view_left(const struct snapshot_transfers *transfers, uint32_t group);
 
 /* progress_add counts `bytes` more of a group's snapshots as sent to the node `to`, and
- * progress_restart resets that count.  Both are in snapshot_transfer_progress.c. */
+ * progress_note_ask resets that count if the request for a partition begins another copy of the
+ * group.  Both are in snapshot_transfer_progress.c. */
 void progress_add(struct snapshot_transfers *transfers, uint32_t group, uint64_t to,
                   uint64_t bytes);
-void progress_restart(struct snapshot_transfers *transfers, uint32_t group, uint64_t to);
+void progress_note_ask(struct snapshot_transfers *transfers, const struct replica *replica,
+                       uint64_t to, uint32_t partition, uint64_t asked_index);
 
 /* Returns the outgoing snapshot transfer that uses `link`, or NULL if there is none. */
 struct sending *sending_of(struct snapshot_transfers *transfers, uint64_t link);

@@ -1,9 +1,10 @@
 /*
  * snapshot_transfer_progress.c — counts how much of a group's snapshots this node has sent to
- * another node, to show operators the progress.
+ * another node.  Operators see that progress, and writers that are slowed get a share of it.
  *
- * A sender is not told when the receiver's job begins or ends.  So a count begins when the group's
- * first partition is requested, and expires when no more requests arrive.
+ * A sender is not told when the receiver's job begins or ends.  So a count begins when a request
+ * names another log index, or the group's first partition, and expires when no more requests
+ * arrive.
  */
 #include "partition/snapshot/snapshot_transfer_internal.h"
 
@@ -23,7 +24,10 @@ static uint32_t progress_find(const struct snapshot_transfers *transfers, uint32
     return at;
 }
 
-void progress_add(struct snapshot_transfers *transfers, uint32_t group, uint64_t to, uint64_t bytes)
+/* Returns the count for this group and node, and puts off its expiry.  A new count takes the place
+ * of the oldest. */
+static struct copy_progress *progress_renew(struct snapshot_transfers *transfers, uint32_t group,
+                                            uint64_t to)
 {
     struct copy_progress *all = transfers->progresses;
     uint32_t at = progress_find(transfers, group, to);
@@ -35,7 +39,12 @@ void progress_add(struct snapshot_transfers *transfers, uint32_t group, uint64_t
         all[at] = (struct copy_progress){ .to = to, .group = group };
     }
     all[at].until_ms = transfers->consensus->now_ms + KEEP_MS;
-    all[at].bytes += bytes;
+    return &all[at];
+}
+
+void progress_add(struct snapshot_transfers *transfers, uint32_t group, uint64_t to, uint64_t bytes)
+{
+    progress_renew(transfers, group, to)->bytes += bytes;
 }
 
 static bool is_under_way(const struct sending *sending, uint32_t group, uint64_t to)
@@ -44,16 +53,20 @@ static bool is_under_way(const struct sending *sending, uint32_t group, uint64_t
            sending->to == to;
 }
 
-/* The count is not reset while other partitions of the group are being sent, because the request
- * then only retries the first partition. */
-void progress_restart(struct snapshot_transfers *transfers, uint32_t group, uint64_t to)
+/* A job's first requests come over several links and in any order, so it is the index that shows a
+ * new job.  Only one that repeats the index is known by its first partition.  While others are
+ * being sent, a request for that partition is taken for a retry. */
+void progress_note_ask(struct snapshot_transfers *transfers, const struct replica *replica,
+                       uint64_t to, uint32_t partition, uint64_t asked_index)
 {
-    uint32_t at = progress_find(transfers, group, to);
+    struct copy_progress *progress = progress_renew(transfers, replica->group, to);
+    bool starts_over = partition == replica->first;
     for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
-        at = is_under_way(&transfers->sendings[i], group, to) ? PROGRESSES_MAX : at;
+        starts_over &= !is_under_way(&transfers->sendings[i], replica->group, to);
     }
-    if (at < PROGRESSES_MAX) {
-        transfers->progresses[at].bytes = 0;
+    if (starts_over || asked_index != progress->asked_index) {
+        progress->asked_index = asked_index;
+        progress->bytes = 0;
     }
 }
 

@@ -110,9 +110,8 @@ static void sending_begin(struct snapshot_transfers *transfers, const struct pee
     peers_frame_flags(transfers->peers, link, is_delta ? FLAG_DELTA : 0);
     peers_frame_end(transfers->peers, link, BEGIN_HEADER_BYTES + aux.size);
     buffer_free(&aux);
-    if (partition == replica->first) {
-        progress_restart(transfers, replica->group, ask->number);
-    }
+    uint64_t asked_index = load_u64(ask->body.data + 2);
+    progress_note_ask(transfers, replica, ask->number, partition, asked_index);
     *sending = (struct sending){
         .link = link,
         .to = ask->number,
@@ -122,8 +121,7 @@ static void sending_begin(struct snapshot_transfers *transfers, const struct pee
         .awaits_outline = is_delta,
     };
     transfers->stats.sending++;
-    laggard_gets_partition(&transfers->catch_up, replica, ask->number,
-                           load_u64(ask->body.data + 2));
+    laggard_gets_partition(&transfers->catch_up, replica, ask->number, asked_index);
     log_event(transfers->log, LOG_DEBUG, "snapshot_sending", LOG_U64("group", partition));
     if (partition != GROUP_META) {
         sending->view = kv_view_begin(keyspace->partitions[partition]);

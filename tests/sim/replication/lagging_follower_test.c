@@ -162,8 +162,7 @@ static void restore_leader(const struct stage *stage)
     (void)connected(stage->leader);
 }
 
-static struct stage stage_seeded(uint64_t seed, uint32_t nodes, uint32_t mib, const char *name,
-                                 const char *value)
+static struct stage stage_of(uint32_t nodes, uint32_t mib, const char *name, const char *value)
 {
     const char *const options[] = { "partitions",
                                     "16",
@@ -176,7 +175,7 @@ static struct stage stage_seeded(uint64_t seed, uint32_t nodes, uint32_t mib, co
                                     name,
                                     value,
                                     NULL };
-    struct stage stage = { .many = many_new(seed, nodes, options), .keys = mib * PER_MIB };
+    struct stage stage = { .many = many_new(1, nodes, options), .keys = mib * PER_MIB };
     stage.many->options = NULL;
     many_wait(stage.many, 5000);
     for (uint32_t i = 0; i < nodes; i++) {
@@ -191,11 +190,6 @@ static struct stage stage_seeded(uint64_t seed, uint32_t nodes, uint32_t mib, co
     many_wait(stage.many, 2000);
     crash(&stage, stage.away);
     return stage;
-}
-
-static struct stage stage_of(uint32_t nodes, uint32_t mib, const char *name, const char *value)
-{
-    return stage_seeded(1, nodes, mib, name, value);
 }
 
 /* Three nodes hold so much, and one of them has gone away. */
@@ -576,7 +570,7 @@ TEST(a_follower_that_stops_gaining_loses_its_pin_and_raises_an_alert)
 /* The follower has begun to copy 2 MiB, which takes some seconds. */
 static struct stage stage_copying(bool has_log)
 {
-    struct stage stage = stage_seeded(5, 3, 2, "max-data", "1gb");
+    struct stage stage = stage_of(3, 2, "max-data", "1gb");
     cluster_on(stage.leader)->consensus->only_copies = !has_log;
     cluster_on(stage.leader)->consensus->copy_window_bytes = 3 * MIB / 2;
     write_values(&stage, (has_log ? 5 : 4) * PER_MIB);
@@ -668,6 +662,12 @@ static void write_until_fetched(struct stage *stage, uint64_t partitions)
     }
 }
 
+static uint64_t sent_bytes(const struct stage *stage)
+{
+    return snapshot_transfers_sent_bytes(cluster_on(stage->leader)->transfers,
+                                         group_on(stage->leader)->group, number_on(stage->away));
+}
+
 TEST(the_third_copy_ends_without_the_log)
 {
     struct stage stage = stage_copying(/* has_log= */ false);
@@ -677,6 +677,9 @@ TEST(the_third_copy_ends_without_the_log)
     CHECK_EQ(metric(stage.away, "not_gaining"), 1);
     CHECK_EQ(metric(stage.leader, "not_gaining"), 0);
     CHECK_EQ(group_on(stage.leader)->allowed_bytes, UINT64_MAX);
+    /* The second copy is no progress of the third, whichever partition is asked for first. */
+    write_until_fetched(&stage, 2 * PARTITIONS + 1);
+    CHECK(sent_bytes(&stage) < MIB);
     write_until_fetched(&stage, 3 * PARTITIONS);
     arrive(&stage);
     AWAIT(&stage, group_on(stage.leader)->allowed_bytes == UINT64_MAX);
