@@ -380,20 +380,26 @@ TEST(a_deletion_of_many_keys_is_not_compared_with_a_write_of_many)
     several_free(&nodes);
 }
 
+/* A replica that is frozen for a split takes no poll.  So this one is made to wait from before, for
+ * a read index that never comes. */
 TEST(a_split_sends_it_on_as_a_write)
 {
-    /* With this seed a request is under way at the moment of the split. */
-    struct several nodes = four(12, "readindex");
+    struct several nodes = four(11, "readindex");
+    const struct local_reads *reads = &nodes.first->minidb->dispatch.local_reads;
+    struct consensus *consensus = nodes.first->minidb->shard.consensus;
     forbid_relays(&nodes);
     CHECK(says(nodes.leader, "RPUSH r job", ":1"));
-    for (uint32_t ms = 0; nodes.first->minidb->shard.consensus->count == 2; ms++) {
-        ASSERT(ms < 10000);
-        if (ms == 0) {
-            send_text(nodes.leader, "CONFIG SET CLUSTER groups 4\r\n");
-        }
-        CHECK(says(nodes.first, "LMOVE q r LEFT LEFT", "$-1"));
-    }
-    CHECK(noops_of(nodes.first) > 0 && nodes.first->minidb->dispatch.local_reads.to_leader > 0);
+    wait_ms(&nodes, 5000); /* replicas pause while they compare what was written */
+    struct replica *replica = replica_on(&nodes, nodes.first);
+    replica->sent_read_id = replica->next_read_id + 1; /* as if that request were lost */
+    consensus->options.heartbeat_ms = 5000;            /* it waits so long */
+    CHECK_EQ(say(nodes.first, "LMOVE q r LEFT LEFT", 2)[0], '\0');
+    consensus->options.heartbeat_ms = 200;
+    CHECK(heard(nodes.first, 100)[0] == '\0' && reads->count == 1);
+    CHECK(says(nodes.leader, "CONFIG SET CLUSTER groups 4", "+OK"));
+    CHECK(begins(heard(nodes.first, 2000), "$-1"));
+    CHECK(noops_of(nodes.first) == 0 && reads->to_leader == 1);
+    CHECK_EQ(consensus->count - 1, 4);
     CHECK(says(nodes.first, "LMOVE r q LEFT LEFT", "$3\r\njob"));
     several_free(&nodes);
 }

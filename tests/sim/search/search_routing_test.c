@@ -390,8 +390,7 @@ TEST(answers_are_whole_while_groups_split_move_and_merge)
 TEST(a_short_query_passes_more_long_ones_than_may_run)
 {
     enum { CLIENTS = SEARCH_PAUSED_MAX + 3 };
-    /* With this seed the node reads the short query last. */
-    struct machine *machine = lone_seeded(2);
+    struct machine *machine = lone_new();
     struct sim_client *clients[CLIENTS];
     CHECK(begins(say(machine, CREATE), "+OK"));
     CHECK(begins(say(machine, FILL("d", 400, LONG_TEXT)), ":1"));
@@ -403,7 +402,11 @@ TEST(a_short_query_passes_more_long_ones_than_may_run)
     for (uint32_t i = 0; i < CLIENTS; i++) {
         CHECK(sim_client_send(clients[i], slice_from(LONG_QUERY "\r\n")) > 0);
     }
-    (void)heard(machine, 5);
+    /* The requests of one turn are read in any order, so the short one comes in a later turn. */
+    while (queries_on(machine)->count < CLIENTS) {
+        turn(machine->world);
+    }
+    sim_node_pause(machine->node, 20 * (uint64_t)MS);
     begin_saying(machine, COUNT("@t:{b}"));
     while (machine->minidb->meter.commands[COMMAND_ID_ft_search].calls == 0) {
         turn(machine->world);

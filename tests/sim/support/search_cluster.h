@@ -46,18 +46,13 @@ static inline struct several warmed(uint64_t seed, uint32_t count, const char *g
     return nodes;
 }
 
-static inline struct machine *lone_seeded(uint64_t seed)
+static inline struct machine *lone_new(void)
 {
-    struct machine *machine = machine_make(seed);
+    struct machine *machine = machine_make(1);
     sim_world_options(machine->world)->segment_bytes_max = UINT32_MAX;
     option(machine, "partitions", "16");
     start(machine);
     return machine;
-}
-
-static inline struct machine *lone_new(void)
-{
-    return lone_seeded(1);
 }
 
 /* The machine speaks through another connection, or a new one.  Returns the one that it had. */
