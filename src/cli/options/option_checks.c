@@ -7,6 +7,7 @@
 #include "cli/import/cli_command_args.h"
 #include "services/table.h"
 
+#include <arpa/inet.h>
 #include <ctype.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -114,7 +115,70 @@ static bool url_check(const struct cli_options *options, const struct option_use
                                                                             : "");
 }
 
+/* Checks -s against a host or port.  Scripts rely on it that the socket wins, which is therefore
+ * refused only where it can do harm. */
+static bool socket_check(const struct cli_options *options, const struct option_uses *uses)
+{
+    enum option_id other = uses->of[OPTION_HOST].is_given                   ? OPTION_HOST
+                           : uses->of[OPTION_PORT].is_given                 ? OPTION_PORT
+                           : options->url.has_host || options->url.has_port ? OPTION_URL
+                                                                            : OPTION_NONE;
+    if (!uses->of[OPTION_SOCKET].is_given || other == OPTION_NONE) {
+        return true;
+    }
+    if (!only_reads(options)) {
+        return options_refuse(options, "-s and %s both name the server: leave one out",
+                              option_name(other).text);
+    }
+    (void)fprintf(stderr, "minidb-cli: -s wins over %s\n", option_name(other).text);
+    return true;
+}
+
 /* ── words ───────────────────────────────────────────────────────────────────────────────────── */
+
+/* Returns true if `value`, which is joined to the letter of an option as in -n3, can hardly be the
+ * rest of a word, as it is in -name. */
+static bool is_joined_value(char letter, const char *value)
+{
+    uint64_t number = 0;
+    unsigned char address[4];
+    switch (letter) {
+    case 'n':
+    case 'p':
+        return text_to_u64(slice_from(value), &number);
+    case 'h':
+        return strcmp(value, "localhost") == 0 || inet_pton(AF_INET, value, address) == 1;
+    case 's':
+        return value[0] == '/' || strncmp(value, "./", 2) == 0;
+    default:
+        return strstr(value, "://") != NULL;
+    }
+}
+
+/* Returns the size of the option's name at the start of an argument, or 0 if the argument is data.
+ * `has_next` says whether a word follows that could be a value. */
+static size_t misplaced_option(const char *word, bool has_next)
+{
+    if (word[0] != '-' || word[1] == '\0') {
+        return 0;
+    }
+    size_t size = strcspn(word, "=");
+    size_t dashes = word[1] == '-' ? 2 : 1;
+    /* Other clients have these names for the server and the database. */
+    bool aims = (option_rows[option_find(word)].flags & AIMS) != 0 ||
+                cli_word_is_one_of(slice_make(word + dashes, size - dashes),
+                                   "db dbnum database host hostname port url uri");
+    /* Whoever types one of these expects that nothing happens. */
+    bool is_question = strcmp(word, "-h") == 0 ||
+                       cli_word_is_one_of(slice_from(word), "--help -help --version --dry-run");
+    if (is_question || (aims && (has_next || word[size] == '='))) {
+        return size;
+    }
+    const char letter[] = { '-', word[1], '\0' };
+    bool is_joined = (option_rows[option_find(letter)].flags & AIMS) != 0 &&
+                     (word[2] == '=' || is_joined_value(word[1], word + 2));
+    return is_joined ? 2 : 0;
+}
 
 /* Refuses DEL k -n 3, which would delete k in database 0.  The arguments of other commands are left
  * alone, because they are data, or the server refuses them. */
@@ -128,14 +192,14 @@ static bool command_words_check(const struct cli_options *options)
     }
     uint32_t step = slice_equal_nocase(name, "mset") ? 2 : 1;
     for (uint32_t at = 1; at < options->words.count; at += step) {
-        enum option_id id = option_find(words[at]);
-        bool has_value = strchr(words[at], '=') != NULL ||
-                         (at + 1 < options->words.count && words[at + 1][0] != '-');
-        if ((option_rows[id].flags & AIMS) != 0 && has_value) {
+        bool has_next = at + 1 < options->words.count && words[at + 1][0] != '-';
+        /* The value is not quoted, because it may be a URL with a password. */
+        size_t size = misplaced_option(words[at], has_next);
+        if (size > 0) {
             return options_refuse(options,
-                                  "%s stands behind %s: put an option before the command, or write "
-                                  "-- before the command if this is an argument",
-                                  option_name(id).text, words[0]);
+                                  "%.*s stands behind %s: put an option before the command, or "
+                                  "write -- before the command if this is an argument",
+                                  (int)size, words[at], words[0]);
         }
     }
     return true;
@@ -238,5 +302,5 @@ bool options_check(const struct cli_options *options, const struct option_uses *
         return false;
     }
     const char *why = values_check(options);
-    return why == NULL || options_refuse(options, "%s", why);
+    return why == NULL ? socket_check(options, uses) : options_refuse(options, "%s", why);
 }

@@ -8,13 +8,12 @@
  * With --pipe a command may also be written in RESP.  It is parsed here and not just passed on, so
  * that input which ends in the middle of a command is noticed.  With -c or -e each command waits
  * for the one before, because its reply decides where the next goes, and whether.  So does the
- * command after a SELECT: if that is refused, the rest would run in the wrong database.
+ * command after one that may fail to change the database (cli_select_guard.h).
  */
 #include "cli/cli.h"
 
-#include "base/database_set.h"
 #include "base/mem.h"
-#include "base/text.h"
+#include "cli/shell/cli_select_guard.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -43,13 +42,12 @@ struct pipe_run {
     /* A ring of the commands under way. */
     struct sent_command {
         uint64_t line;
-        bool needs_all_nodes, is_select;
-        uint64_t database; /* of a SELECT; UINT64_MAX if it names none */
+        bool needs_all_nodes;
+        struct select_note select;
     } sent[PIPE_WINDOW];
     uint64_t begun, ended, errors; /* commands */
     uint64_t awaited;              /* nothing is sent until so many commands have ended */
-    /* The server has accepted a SELECT of these, so another one is not awaited. */
-    struct database_set accepted;
+    struct select_guard guard;
     struct buffer out;
     struct cli_args args;
     uint64_t started_ms, shown_ms;
@@ -95,15 +93,13 @@ static void input_drop(struct pipe_run *run)
     run->is_in_request = false;
 }
 
-/* ── requests ────────────────────────────────────────────────────────────────────────────────── */
-
-/* Reads the argument of SELECT, unless it is spelled in a way that a server may refuse, as 01. */
-static bool select_is_plain(struct slice text, uint64_t *out)
+static void wrong_database_avoid(struct pipe_run *run)
 {
-    char digits[TEXT_I64_BYTES_MAX];
-    return text_to_u64(text, out) &&
-           slice_equal(text, slice_make(digits, text_from_u64(*out, digits)));
+    (void)fputs("minidb-cli: the rest is not sent: it would run in another database\n", stderr);
+    input_drop(run);
 }
+
+/* ── requests ────────────────────────────────────────────────────────────────────────────────── */
 
 static void request_run(struct pipe_run *run, const struct slice *args, uint32_t count)
 {
@@ -121,15 +117,8 @@ static void request_run(struct pipe_run *run, const struct slice *args, uint32_t
     struct sent_command *command = &run->sent[run->begun++ % PIPE_WINDOW];
     *command = (struct sent_command){ .line = run->line,
                                       .needs_all_nodes = cli_needs_all_nodes(args, count),
-                                      .is_select = slice_equal_nocase(args[0], "select") };
-    if (command->is_select) {
-        if (count != 2 || !select_is_plain(args[1], &command->database)) {
-            command->database = UINT64_MAX;
-        }
-        bool is_known = command->database < DATABASES_MAX &&
-                        database_set_has(&run->accepted, command->database);
-        run->awaited = is_known ? run->awaited : run->begun;
-    }
+                                      .select = select_guard_note(&run->guard, args, count) };
+    run->awaited = command->select.is_awaited ? run->begun : run->awaited;
     if (!run->is_serial) {
         cli_request(&conn->output, args, count);
     } else if (cli_conn_send(conn, args, count) == 0) {
@@ -151,6 +140,9 @@ static bool line_take(struct pipe_run *run, struct slice input)
         request_run(run, run->args.items, run->args.count);
     } else {
         error_print(run, run->line, slice_from("unbalanced quotes"));
+        if (select_guard_suspects(slice_make(input.data, size))) {
+            wrong_database_avoid(run);
+        }
     }
     return true;
 }
@@ -265,18 +257,17 @@ static void reply_take(struct pipe_run *run)
 {
     struct sent_command command = run->sent[run->ended++ % PIPE_WINDOW];
     const struct cli_reply *reply = &run->cli->conn.link.parser.reply;
-    if (reply->nodes[0].kind == CLI_ERROR) {
-        error_print(run, command.line, cli_text(reply, 0));
-        if (command.is_select) {
-            (void)fputs("minidb-cli: the rest is not sent: it would run in another database\n",
-                        stderr);
-            input_drop(run);
-        }
-        return;
+    bool is_error = reply->nodes[0].kind == CLI_ERROR;
+    struct slice why;
+    bool has_failed = select_guard_has_failed(&run->guard, command.select, reply, &why);
+    if (is_error || has_failed) {
+        error_print(run, command.line, is_error ? cli_text(reply, 0) : why);
     }
-    if (command.is_select && command.database < DATABASES_MAX &&
-        slice_equal(cli_text(reply, 0), slice_from("OK"))) {
-        database_set_add(&run->accepted, command.database);
+    if (has_failed) {
+        wrong_database_avoid(run);
+    }
+    if (is_error) {
+        return;
     }
     if (command.needs_all_nodes) {
         failed_nodes_report(run, command.line);
@@ -338,6 +329,7 @@ int cli_pipe_run(struct cli *cli, bool is_bulk)
     struct pipe_run run = { .cli = cli, .started_ms = client_now_ms(), .is_bulk = is_bulk };
     run.is_serial = cli->conn.follows_redirects || cli->stops_at_error;
     run.shows_progress = isatty(STDERR_FILENO) == 1;
+    select_guard_init(&run.guard, &cli->conn);
     bool is_open = true;
     while (is_open) {
         bool is_done = run.input_ended && run.input_at == run.input.size && run.begun == run.ended;
@@ -360,6 +352,7 @@ int cli_pipe_run(struct cli *cli, bool is_bulk)
         printf("errors: %llu, replies: %llu\n", (unsigned long long)run.errors,
                (unsigned long long)run.ended);
     }
+    select_guard_deinit(&run.guard);
     cli_parser_deinit(&run.request);
     buffer_free(&run.input);
     buffer_free(&run.out);

@@ -281,7 +281,10 @@ class Tools(Case):
         other = self.enterContext(harness.Server())
         other.command("SET", "k", "port")
         self.portless()
-        self.assertEqual(self.cli("-s", "db.sock", "-p", other.port, "SET", "k", "socket"), "OK\n")
+        self.assertEqual(self.cli("-s", "db.sock", "SET", "k", "socket",
+                                  MINIDBCLI_PORT=str(other.port)), "OK\n")
+        self.assertEqual(self.cli("-s", "db.sock", "-p", other.port, "GET", "k"),
+                         "socket\nminidb-cli: -s wins over -p\n")
         variables = {"MINIDBCLI_SOCKET": self.path, "MINIDBCLI_PORT": str(other.port)}
         self.assertEqual(self.cli("GET", "k", **variables), "socket\n")
         self.assertEqual(self.cli("-p", other.port, "GET", "k", **variables), "port\n")

@@ -247,6 +247,39 @@ class Bulk(CliCase):
                    stdin="SELECT 1\nINCR n\nSELECT 2\nINCR n\n" * 100)
         self.check(["-n", "2", "GET", "n"], "100\n")
 
+    def stops(self, text, *options):
+        self.server.command("SET", "k", "v")
+        result = self.run_cli(*options, stdin=text)
+        self.assertEqual((result.returncode, self.server.command("GET", "k")), (1, b"v"), text)
+        self.assertIn("the rest is not sent", result.stderr)
+
+    def test_nor_after_a_misspelt_one(self):
+        for line in ("SELCT 3", "SELECT3", "slecet 3", "'SELECT 3'", "\ufeffSELECT 3", "USE 3",
+                     'SELECT "3'):
+            self.stops(f"{line}\nFLUSHDB\n")
+        self.stops(resp("SELCT", "3") + resp("FLUSHDB"), "--pipe")
+        self.check([], "1\n", status=1, stdin="DELETE 3\nSET 'select\nINCR n\n")
+
+    def test_nor_after_one_that_fails_in_a_transaction(self):
+        for options in [], ["-c"], ["--pipe"]:
+            for text in ("MULTI\nSELECT 5000\nFLUSHDB\nEXEC\n", "MULTI\nSELECT x\nDEL k\nEXEC\n",
+                         "MULTI\nSELECT 3\nNOSUCH\nEXEC\nFLUSHDB\n",
+                         "WATCH w\nINCR w\nMULTI\nSELECT 3\nEXEC\nFLUSHDB\n"):
+                self.stops(text, *options)
+        self.check([], "OK\nQUEUED\nQUEUED\nOK\n1\n2\n",
+                   stdin="MULTI\nSELECT 3\nINCR n\nEXEC\nINCR n\n")
+        self.check(["-n", "3", "--pipe"], "errors: 2, replies: 6\n", status=1,
+                   stdin="MULTI\nSELECT 1\nNOSUCH\nSELECT 3\nEXEC\nINCR n\n")
+        self.check(["-n", "3", "GET", "n"], "3\n")
+
+    def test_a_login_in_the_input_leaves_the_failure_to_exec(self):
+        with harness.Server("--requirepass", "word") as server:
+            result = cli("-p", server.port, stdin="AUTH word\nSET k v\nMULTI\nPING\nSELECT 5000\n"
+                                                  "EXEC\nFLUSHDB\n")
+            self.assertRegex(result.stderr, "^line 6: ERR DB index.*\n.*the rest is not sent")
+            self.assertEqual((result.returncode,
+                              cli("-p", server.port, "-a", "word", "GET", "k").stdout), (1, "v\n"))
+
     def test_nothing_of_bad_input_is_sent(self):
         for bad, why in ((resp("SET", "k", "value")[:-4], "ends in the middle"),
                          ("*2\r\n$3\r\nGET\r\n:1\r\nSET k v\n", "not an array of bulk strings"),

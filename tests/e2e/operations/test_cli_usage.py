@@ -208,7 +208,17 @@ class Lines(harness.TestCase):
     def test_options_behind_a_command_that_deletes(self):
         self.refuses(*((line, "before the command") for line in (
             "DEL k -n 3", "del -n 3 k", "UNLINK k --port=1", "HDEL h f -h localhost",
-            "MSET k v -n 3", "FLUSHDB --databases 3", "SHUTDOWN -p 1", "SINTERSTORE to a -n 3")))
+            "MSET k v -n 3", "FLUSHDB --databases 3", "SHUTDOWN -p 1", "SINTERSTORE to a -n 3",
+            *(f"DEL k {words}" for words in (
+                "-n3", "-n=3", "--db 3", "--database=3", "-db 3", "-p1", "-port 1", "-hlocalhost",
+                "-h127.0.0.1", "-h=localhost", "-s./db.sock", "--help", "-h", "--dry-run")))))
+        self.assertNotIn("secret", self.refusal("DEL k -uredis://:secret@127.0.0.1"))
+        self.assertTrue(self.is_accepted("SREM s -1 -inf -name -peter -house -s3 - -- --x 1 --db"))
+
+    def test_a_socket_beside_a_host_or_port(self):
+        self.refuses(*((line, "both name the server") for line in (
+            "-s db.sock -p {port} FLUSHALL", "-h localhost -s db.sock", "{port} -s db.sock --pipe",
+            "-u redis://127.0.0.1:{port} restore -s db.sock dir")))
 
 
 class Data(CliCase):
@@ -218,6 +228,8 @@ class Data(CliCase):
         self.check(["MSET", "a", "-n", "b", "-p"], "OK\n")
         self.check(["--", "MSET", "-n", "3"], "OK\n")
         self.check(["--", "DEL", "-n", "3"], "1\n")
+        self.check(["--", "MSET", "-n3", "1", "--help", "2"], "OK\n")
+        self.check(["--", "DEL", "-n3", "--help"], "2\n")
 
     def test_a_value_may_follow_an_equals_sign(self):
         self.check(["MSET", "--raw", "1", "b", "2"], "OK\n")
