@@ -4,6 +4,7 @@
 #include "cli/cli_safe_to_stop.h"
 
 #include "cli/cli_node_pool.h"
+#include "cli/import/cli_command_args.h"
 #include "services/admin/safe_to_stop.h"
 
 #include <stdio.h>
@@ -16,6 +17,8 @@ enum answer {
     /* Only search indexes that are not ready yet prevent the stop. */
     ANSWER_INDEXING,
     ANSWER_NO,
+    /* The answer stays no until an operator changes the cluster. */
+    ANSWER_NEVER,
     /* The queried node is unavailable, perhaps only briefly. */
     ANSWER_NONE,
     /* The request was refused for a reason that waiting will not fix. */
@@ -112,11 +115,45 @@ static enum answer judge(const struct stop_facts *facts, struct slice members, c
     return ANSWER_YES;
 }
 
+/* Counts the members in a NODES reply.  Returns 0 if one is draining, and gives up its votes. */
+static uint32_t lasting_members(const struct cli_reply *reply)
+{
+    uint32_t count = 0;
+    for (uint32_t at = 1; at < reply->nodes[0].end; at = reply->nodes[at].end) {
+        struct slice membership = cli_field(reply, at, "membership");
+        if (slice_equal_nocase(membership, "DRAINING")) {
+            return 0;
+        }
+        count += !slice_equal_nocase(membership, "LEFT");
+    }
+    return count;
+}
+
+/* Returns true, and appends the remedy, if no group will get a third replica by itself. */
+static bool is_for_ever(struct cli_conn *conn, uint32_t members, struct buffer *out)
+{
+    if (members < STOP_VOTERS_MIN) {
+        buffer_printf(out, "waiting does not help with %s: add %s, or accept the outage\n",
+                      members == 1 ? "one node" : "two nodes",
+                      members == 1 ? "two more" : "a third");
+        return true;
+    }
+    /* A user who may not read the setting goes on waiting. */
+    if (!cli_ask(conn, "CONFIG GET CLUSTER replication-factor", CLI_MAP) ||
+        !cli_word_is_one_of(cli_field(&conn->link.parser.reply, 0, "replication-factor"), "1 2")) {
+        return false;
+    }
+    buffer_append_text(out, "waiting does not help with this replication-factor: raise it to 3, "
+                            "or accept the outage\n");
+    return true;
+}
+
 static enum answer look(struct cli_conn *conn, const char *node, struct buffer *out)
 {
     if (!cli_ask(conn, "NODES", CLI_ARRAY)) {
         return failure(conn, out);
     }
+    uint32_t lasting = lasting_members(&conn->link.parser.reply);
     struct buffer members = { 0 };
     struct stop_facts *facts = stop_facts_new();
     enum answer answer = ANSWER_REFUSED;
@@ -127,6 +164,11 @@ static enum answer look(struct cli_conn *conn, const char *node, struct buffer *
         answer = failure(conn, out);
     } else {
         answer = judge(facts, buffer_slice(&members), node, out);
+    }
+    if (answer == ANSWER_NO && lasting > 0 &&
+        stop_lacks_replicas(facts, slice_from(node != NULL ? node : "")) &&
+        is_for_ever(conn, lasting, out)) {
+        answer = ANSWER_NEVER;
     }
     stop_facts_free(facts);
     buffer_free(&members);
@@ -142,14 +184,14 @@ int cli_stop_run(struct cli *cli, const struct cli_stop_options *options, const 
         struct buffer text = { 0 };
         enum answer answer = look(&cli->conn, node, &text);
         if (!slice_equal(buffer_slice(&text), buffer_slice(&said))) {
-            FILE *to = answer <= ANSWER_NO ? stdout : stderr;
+            FILE *to = answer <= ANSWER_NEVER ? stdout : stderr;
             (void)fwrite(text.data, 1, text.size, to);
             (void)fflush(to);
         }
         buffer_free(&said);
         said = text;
-        if (answer == ANSWER_YES || answer == ANSWER_REFUSED || !options->waits ||
-            client_now_ms() >= end_ms) {
+        if (answer == ANSWER_YES || answer == ANSWER_NEVER || answer == ANSWER_REFUSED ||
+            !options->waits || client_now_ms() >= end_ms) {
             buffer_free(&said);
             return answer == ANSWER_YES        ? EXIT_SUCCESS
                    : answer == ANSWER_INDEXING ? EXIT_INDEXING

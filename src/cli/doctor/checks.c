@@ -90,6 +90,24 @@ static void room(struct checker *checker, const struct doctor_node *node)
     }
 }
 
+/* Returns the advice for a cluster of two, of which `node` answers.  CLUSTER RECOVER is named only
+ * where it is due, because a second one, at the other node, splits the history. */
+static const char *pair_advice(struct checker *checker, const struct doctor_node *node)
+{
+    const struct doctor_node *other = node->next != NULL ? node->next : checker->facts->first;
+    if (!other->is_silent) {
+        return "Start a third node with `minidb --node-id NAME --seed HOST:CLUSTER-PORT`.";
+    }
+    if (info(checker, node, "ready") != 0) {
+        return SAY("%s serves alone. Start %s, which then catches up, or remove it with `CLUSTER "
+                   "FORGET %s`. Never send it `CLUSTER RECOVER`, since it lacks the latest writes.",
+                   node->id, other->id, other->id);
+    }
+    return SAY("Start %s. If it is lost for good, and has not gone on without %s, send `CLUSTER "
+               "RECOVER %s` to %s. Then add a third node.",
+               other->id, node->id, other->id, node->id);
+}
+
 static void few_nodes(struct checker *checker, const struct doctor_node *node)
 {
     double wanted = checker->facts->nodes_count < 3
@@ -99,9 +117,7 @@ static void few_nodes(struct checker *checker, const struct doctor_node *node)
         FIND(SAY("The cluster has 2 of the %.0f nodes that it needs, so the stop of one can stop "
                  "it.",
                  wanted),
-             .advice = "Start a third node with `minidb --node-id NAME --seed HOST:CLUSTER-PORT`. "
-                       "If one of the two is lost for good, send `CLUSTER RECOVER NAME` to the "
-                       "other.");
+             .advice = pair_advice(checker, node));
     } else if (checker->facts->nodes_count < wanted) {
         FIND(SAY("The cluster has %u of the %.0f nodes that it needs.", checker->facts->nodes_count,
                  wanted),
@@ -722,6 +738,21 @@ static void options_differ(struct checker *checker, const struct doctor_node *no
     }
 }
 
+/* Returns a warning to append to the advice if CLUSTER UPGRADE will give the second of two nodes
+ * its vote, and else an empty text. */
+static const char *second_vote_warning(const struct checker *checker,
+                                       const struct doctor_node *node)
+{
+    const char *version = doctor_fact_find(&node->sheets[FROM_INFO], "minidb_cluster_version");
+    const char *factor = doctor_fact_find(&node->sheets[FROM_SETTINGS], "replication-factor");
+    bool both_vote = version != NULL && strverscmp(version, "0.9") >= 0;
+    return checker->facts->nodes_count != 2 || both_vote ||
+                   (factor != NULL && strcmp(factor, "1") == 0)
+               ? ""
+               : " Add a third node before that command: after it both of two nodes vote, so the "
+                 "stop of either stops the cluster.";
+}
+
 /* Checks for an unfinished upgrade.  All nodes are consulted, because a node of an older release
  * sees nothing left to do. */
 static void upgrade(struct checker *checker, const struct doctor_node *node)
@@ -732,7 +763,9 @@ static void upgrade(struct checker *checker, const struct doctor_node *node)
         const char *other = checker_text(checker, at, FROM_INFO, "minidb_version");
         if (strcmp(other, release) != 0) {
             FIND(SAY("%s runs %s, and %s runs %s.", node->id, release, at->id, other),
-                 .advice = "Upgrade the older nodes one at a time, and send `CLUSTER UPGRADE`.");
+                 .advice =
+                     SAY("Upgrade the older nodes one at a time, and send `CLUSTER UPGRADE`.%s",
+                         second_vote_warning(checker, node)));
             return;
         }
         step = strcmp(step, "none") == 0 ? checker_text(checker, at, FROM_INFO, "minidb_upgrade")
@@ -741,7 +774,9 @@ static void upgrade(struct checker *checker, const struct doctor_node *node)
     if (strcmp(step, "none") != 0) {
         FIND(SAY("The nodes run %s, but the cluster version is %s.", release,
                  checker_text(checker, node, FROM_INFO, "minidb_cluster_version")),
-             .advice = "When all members run and you need no way back, send `CLUSTER UPGRADE`.");
+             .advice =
+                 SAY("When all members run and you need no way back, send `CLUSTER UPGRADE`.%s",
+                     second_vote_warning(checker, node)));
     }
 }
 

@@ -28,6 +28,8 @@ enum {
     /* A group without a leader for this long has no majority, since an election would have finished
      * by then. */
     LEADERLESS_MS = 3000,
+    /* A member that can admit a copy has done so by then. */
+    ADMISSION_MS = 5000,
     /* A node counts as loading snapshots for this long after it last received snapshot data. */
     LOADING_MS = 10000,
     /* The interval at which an unchanged report of a health problem is repeated. */
@@ -506,13 +508,23 @@ static void copies_log(struct cluster *cluster)
     char names[NAMES_BYTES];
     uint32_t count =
         quorum_reached(config, may_vote) == 0 ? names_write(cluster, is_copy, names) : 0;
+    /* The other of two voters may have gone on alone, which this node's old log cannot show. */
+    if (count == 1 && cluster->meta.is_outside &&
+        (io_clock_ns(cluster->io) - cluster->started_ns) / 1000000 < ADMISSION_MS) {
+        return;
+    }
+    const char *meaning =
+        count == 1 ? "it is one of two voters, and its data directory is a copy or out of date, so "
+                     "no majority is left to admit it. Start the other node if it is down. If the "
+                     "wait goes on, send CLUSTER RECOVER with this name to the other node, which "
+                     "has the newer data. Only if that is a copy too, see --data-moved"
+                   : "their data directories are copies, and no majority is left to admit them. If "
+                     "the originals are gone for good, first restart the nodes that are no copies, "
+                     "then start each of them once with --data-moved yes; what was written after "
+                     "the copies were made may be lost";
     if (notice_is_due(&cluster->trouble->copies, count) && count > 0) {
         log_event(cluster->log, LOG_ERROR, "copies_wait", LOG_STR("nodes", names),
-                  LOG_STR("meaning", "their data directories are copies, and no majority is left "
-                                     "to admit them. If the originals are gone for good, first "
-                                     "restart the nodes that are no copies, then start "
-                                     "each of them once with --data-moved yes; what was written "
-                                     "after the copies were made may be lost"));
+                  LOG_STR("meaning", meaning));
     }
 }
 

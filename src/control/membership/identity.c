@@ -199,15 +199,21 @@ int cluster_admitted(struct cluster *cluster, const struct join_welcome *welcome
     return 0;
 }
 
-/* It votes alone, and a member that learns has seen more of its log than is here. */
-static void give_way_to_learner(struct cluster *cluster)
+/* It votes alone, and a member that learns has seen more of its log than is here.  Or that member
+ * has gone on without it, by CLUSTER RECOVER, which then must not be sent again. */
+static void give_way_to_other(struct cluster *cluster, const char *verdict)
 {
+    const char *meaning =
+        strstr(verdict, PEER_REPLACED_TEXT) != NULL
+            ? "this node alone votes, but another one has given it up and gone on without it, so "
+              "each may have acknowledged writes that the other lacks. Move this data directory "
+              "aside, and start with an empty one and --seed. RECOVERY.md says how to get keys "
+              "back from it"
+            : "this node alone votes, and another one has writes that this data directory lacks. "
+              "To keep them, send CLUSTER RECOVER with this node's name to the other one; to drop "
+              "them, start with --data-moved yes";
     if (!cluster->has_given_way) {
-        log_event(cluster->log, LOG_ERROR, "data_outdated",
-                  LOG_STR("meaning",
-                          "this node alone votes, and another one has writes that this data "
-                          "directory lacks. To keep them, send CLUSTER RECOVER with this node's "
-                          "name to the other one; to drop them, start with --data-moved yes"));
+        log_event(cluster->log, LOG_ERROR, "data_outdated", LOG_STR("meaning", meaning));
     }
     cluster->has_given_way = true;
 }
@@ -245,7 +251,7 @@ void cluster_hear_verdict(struct cluster *cluster)
             cluster->has_given_way = true;
         } else if (!cluster->begins_again && !cluster->has_asked_around &&
                    !cluster->config->data_moved && !may_be_damage(cluster)) {
-            give_way_to_learner(cluster);
+            give_way_to_other(cluster, text);
         } else if (!cluster->begins_again) { /* the others have more than we want to know */
             cluster->log_began = PEER_SYNCED_MAX;
             cluster_say_hello(cluster);

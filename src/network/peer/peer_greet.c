@@ -166,7 +166,7 @@ static const char *stranger_check(const struct peer_link *link, const char **out
         return NULL;
     }
     if (is_removed(peers, hello) && member != NULL) {
-        *out_text = "another log has taken the place of this one";
+        *out_text = PEER_REPLACED_TEXT;
         return "BACK"; /* it may ask for it, should that one be gone, too */
     }
     if (is_removed(peers, hello)) {

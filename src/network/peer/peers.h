@@ -151,6 +151,8 @@ enum peer_verdict {
     PEER_VERDICT_BACK,    /* our log had more in it than it has now, or another one has its place */
     PEER_VERDICT_REMOVED, /* our incarnation is no member any more */
 };
+/* The words of PEER_VERDICT_BACK if the list of members has another log under our name. */
+#define PEER_REPLACED_TEXT "another log has taken the place of this one"
 /* The gravest so far; *out_text (may be NULL): in whose words. */
 enum peer_verdict peers_verdict(const struct peers *peers, const char **out_text);
 /* The highest cluster version that a member has said, before any frame that needs it; 0: none. */

@@ -418,6 +418,22 @@ bool stop_is_safe(const struct stop_facts *facts, struct slice node, struct buff
     return !loses && !is_unknown;
 }
 
+bool stop_lacks_replicas(const struct stop_facts *facts, struct slice node)
+{
+    uint32_t stopping = node_find(facts, node);
+    for (uint32_t i = 0; i < facts->groups_count; i++) {
+        const struct stop_group *group = &facts->groups[i];
+        for (uint32_t at = 0; group->seats_count < STOP_VOTERS_MIN && at < group->seats_count;
+             at++) {
+            const struct seat *seat = &group->seats[at];
+            if (seat->role == ROLE_VOTER && (node.size == 0 || seat->node == stopping)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 /* ── searches ────────────────────────────────────────────────────────────────────────────────── */
 
 /* Returns the report's text about a search index build that overlaps these partitions and has an id

@@ -36,6 +36,8 @@
 /* How long to wait for a member's reply to CLUSTER REPORT.  A slower member does not count towards
  * any majority. */
 enum { REPORT_WAIT_MS = 2000 };
+/* A group needs so many voters to spare one. */
+enum { STOP_VOTERS_MIN = 3 };
 
 struct stop_facts;
 
@@ -47,6 +49,9 @@ void stop_facts_add(struct stop_facts *facts, struct slice node, struct slice re
 /* Returns true if every group would keep a majority without `node`.  Otherwise appends lines to
  * `why` that say what would be lost and which nodes are missing. */
 bool stop_is_safe(const struct stop_facts *facts, struct slice node, struct buffer *why);
+/* Returns true if `node` votes in a group of fewer than three replicas, learners included.  An
+ * empty name stands for any node. */
+bool stop_lacks_replicas(const struct stop_facts *facts, struct slice node);
 /* Returns false, and appends the reasons to `why`, while another node builds a search index for a
  * group that it shares with `node`. */
 bool stop_spares_searches(const struct stop_facts *facts, struct slice node, struct buffer *why);

@@ -5,6 +5,7 @@ empty disks.  Whatever was acknowledged stays, and nobody counts twice.
 import os
 import re
 import shutil
+import subprocess
 
 import e2e_path  # noqa: F401
 import cluster
@@ -17,6 +18,11 @@ ONE_VOTER = "--initial-cluster-version", "0.8"      # The second of two nodes st
 def members(node):
     """NODES as this node sees it, by id."""
     return {m["id"]: m for m in node.json({"type": "CLUSTER", "command": "NODES"})["data"]}
+
+
+def doctor(node):
+    return subprocess.run([harness.MINIDB_CLI, "-p", str(node.port), "doctor"], text=True,
+                          capture_output=True, check=False).stdout
 
 
 def write(node, name, count):
@@ -302,6 +308,46 @@ class Copies(harness.TestCase):
                 self.assertEqual(missing(survivor, keys), [])
                 self.assertEqual(survivor.command("SET", "alone", "v"), "OK")
 
+    def test_one_of_two_comes_back_after_it_was_given_up(self):
+        with cluster.Quick(2, "--partitions", "16") as nodes:
+            nodes[0].kill()
+            await_true("the doctor names the way out",
+                       lambda: "`CLUSTER RECOVER n1` to n2" in doctor(nodes[1]))
+            cluster.ask_until_node(nodes[1], "CLUSTER", "RECOVER", "n1")
+            await_true("and then does not", lambda: "n2 serves alone" in doctor(nodes[1]))
+            keys = write(nodes[1], "key", 500)
+            nodes[0].start()
+            nodes.wait_settled()
+            self.assertEqual((len(keys), missing(nodes[0], keys)), (500, []))
+            self.assertNotIn("event=copies_wait", nodes[0].log() + nodes[1].log())
+
+    def test_each_of_two_has_gone_on_without_the_other(self):
+        """The steps of the manual."""
+        with cluster.Quick(2, "--partitions", "16") as nodes:
+            written = []
+            nodes[1].kill()
+            for node, other in nodes.nodes, reversed(nodes.nodes):
+                if node.number == 2:
+                    other.kill()
+                    node.start(wait=False)
+                    await_true("it listens", lambda n=node: n.log().count("event=listening") > 1)
+                cluster.ask_until_node(node, "CLUSTER", "RECOVER", f"n{other.number}")
+                await_true("it serves", lambda n=node: n.command("SET", "k", "v") == "OK")
+                written.append(write(node, f"key{node.number}", 100))
+            nodes[0].start(wait=False)
+            self.assertEqual(nodes[0].process.wait(30), 1)
+            self.assertRegex(nodes[0].log(), "event=data_outdated .*Move this data directory aside")
+            aside = nodes.make_node(1)
+            aside.directory = shutil.move(nodes[0].directory, nodes[0].directory + ".aside")
+            nodes[0].options = ["--seed", f"127.0.0.1:{nodes[1].cluster_port}"]
+            nodes[0].start()
+            nodes.wait_settled()
+            self.assertEqual(missing(nodes[0], written[1]), [])
+            aside.options = ["--force-new-cluster", "yes", "--recover", "salvage"]
+            self.addCleanup(aside.kill)
+            aside.start()
+            self.assertEqual((len(written[0]), missing(aside, written[0])), (100, []))
+
     def test_an_older_copy_of_one_of_two_voters(self):
         with cluster.Quick(2, "--partitions", "16") as nodes:
             nodes[0].stop()
@@ -312,7 +358,8 @@ class Copies(harness.TestCase):
             nodes[0].stop()
             put_back(nodes[0], copy)
             nodes[0].start(wait=False)
-            await_true("n2 notices", lambda: "event=copies_wait" in nodes[1].log())
+            await_true("n2 names the way out", lambda: re.search(
+                "event=copies_wait nodes=n1 .*CLUSTER RECOVER", nodes[1].log()) is not None)
             self.assertEqual(cluster.ask_until_node(nodes[1], "CLUSTER", "RECOVER", "n1")[:2],
                              ["complete", 16])
             await_true("it is admitted", lambda: "event=admitted" in nodes[0].log())

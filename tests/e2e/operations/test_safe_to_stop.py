@@ -42,13 +42,27 @@ class Stops(Case):
         with harness.Server("--node-id", "7", "--requirepass", "word") as server:
             for words, status, pattern in (
                     ("7 -a word", 1, "^7 must not stop.*\na group needs three voters"),
-                    ("7 -a word --wait --timeout 1ms", 1, "^7 must not stop"),
+                    ("7 -a word --wait", 1, "(?s)^7 must not stop.*add two more"),
                     ("8 -a word --wait", 1, "no member 8"), ("7 --wait", 1, "NOAUTH"),
                     ("7 -a wrong --wait", 1, "WRONGPASS"), ("", 2, "missing"),
                     ("--json 7", 2, "--json does not go with"),
                     ("7 8", 2, "too many"), ("7 --any", 2, "does not go with"),
                     ("7 --timeout 1", 2, "needs --wait"), ("7 --local", 2, "only with backup")):
                 self.assert_says(server, "safe-to-stop " + words, status, pattern)
+
+    def test_it_does_not_wait_for_a_third_replica(self) -> None:
+        for count, factor, remedy in (2, "3", "add a third"), (3, "2", "raise it to 3"):
+            with cluster.Quick(count, "--partitions", "16",
+                               "--replication-factor", factor) as nodes:
+                for name in "n1", "--any":
+                    self.assert_says(nodes[1], f"safe-to-stop {name} --wait", 1,
+                                     f"{remedy}, or accept the outage\n$")
+
+    def test_the_upgrade_of_two_nodes(self) -> None:
+        with cluster.Quick(2, "--partitions", "16", "--initial-cluster-version", "0.8") as nodes:
+            self.await_safe(nodes[0], "n2")
+            self.assert_says(nodes[0], "safe-to-stop n1 --wait", 1, "add a third")
+            self.assert_says(nodes[0], "doctor", 3, "UPGRADE`. Add a third node before")
 
     def test_the_indexes_of_the_others_are_awaited_unless_they_lack_memory(self) -> None:
         first, second, third = self.enterContext(cluster.Cluster(3, "--partitions", "16")).nodes
