@@ -178,8 +178,24 @@ static void ask_one(struct cluster *cluster, uint64_t leader, uint32_t count)
 static void forget(struct cluster *cluster, struct replica *replica, const struct member *leader,
                    uint64_t term, uint64_t index);
 
+/* Withdraws the fetches that wait their turn for groups which no longer fit.  Their leader drops
+ * this node and says no more, so they would fill it beyond its limit. */
+static void refused_fetches_drop(struct cluster *cluster)
+{
+    struct consensus *consensus = cluster->consensus;
+    for (uint32_t at = consensus->wanted_count; at-- > 0;) {
+        struct replica *replica = consensus->wanted[at].replica;
+        if (replica->is_vacant &&
+            intake_verdict_of(cluster, consensus->options.node, replica->group) == INTAKE_REFUSED) {
+            (void)consensus_take_wanted(consensus, at);
+            (void)consensus_snapshot_done(consensus, replica, NULL);
+        }
+    }
+}
+
 void removal_ask(struct cluster *cluster)
 {
+    refused_fetches_drop(cluster);
     uint32_t count = asking_collect(cluster);
     for (uint32_t i = 0; i < count; i++) {
         uint32_t slot = cluster->removal->asking[i];

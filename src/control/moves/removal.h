@@ -44,7 +44,7 @@ void removal_regroup(struct cluster *cluster);
 
 /* Once per iteration: files that go. */
 void removal_step(struct cluster *cluster);
-/* A few times a second: asks where this node may be removed. */
+/* A few times a second: asks where this node may be removed, and drops fetches without room. */
 void removal_ask(struct cluster *cluster);
 /* Vacates the replica without asking, unless its files are in use right now. */
 void removal_forget(struct cluster *cluster, struct replica *replica, const struct member *leader);

@@ -190,10 +190,14 @@ static struct many *slow_to_copy(uint64_t seed, bool is_split)
     return many;
 }
 
+static uint64_t keys_on_node(const struct machine *machine)
+{
+    return machine->minidb->is_serving ? keyspace_stats(&machine->minidb->shard.keyspace).keys : 0;
+}
+
 static bool has_all_keys(const struct machine *machine)
 {
-    return machine->minidb->is_serving &&
-           keyspace_stats(&machine->minidb->shard.keyspace).keys == KEYS + LARGE_KEYS;
+    return keys_on_node(machine) == KEYS + LARGE_KEYS;
 }
 
 TEST(a_join_that_fails_halfway_does_not_stop_the_first_node)
@@ -240,6 +244,75 @@ TEST(a_node_that_was_still_joining_says_that_writes_may_be_missing)
     many_wait(many, 750);
     lose(many, 0);
     CHECK(begins(recover(many, 1, 0), "*6\r\n$8\r\ncomplete\r\n:0\r\n"));
+    many_free(many);
+}
+
+/* The groups that have arrived must not go ahead without those that no longer fit. */
+TEST(a_second_node_that_runs_out_of_room_halfway_gets_no_vote)
+{
+    static const char *const options[] = { "partitions", "16",           "groups", "16", "max-data",
+                                           "1gb",        "migrate-rate", "1",      NULL };
+    struct many *many = many_new(1, 1, options);
+    for (uint32_t partition = 0; partition < 16; partition++) {
+        char key[16];
+        key_of(node_at(many, 0), partition, key);
+        CHECK_EQ(number_of(ASK(many->machines[0], "SETRANGE", key, "1048575", "x")), 1 << 20);
+    }
+    many_wait(many, 5000);
+    (void)many_add(many);
+    struct machine *second = many->machines[1];
+    for (uint32_t ms = 0; ms < LONG_MS && keys_on_node(second) == 0; ms += 100) {
+        many_wait(many, 100);
+    }
+    second->config.max_data = 13 << 20;
+    many_wait(many, LONG_MS);
+    CHECK(keys_on_node(second) > 0 && keys_on_node(second) < 16);
+    CHECK(has_voters(many->machines[0], 1));
+    many_crash(many, 1, /* power_loss= */ true);
+    many_wait(many, 10000);
+    check_serves(node_at(many, 0), "b");
+    many_free(many);
+}
+
+/* Returns whether the node has a vote in the data's one group, beside one other replica, and does
+ * not know yet that this is committed. */
+static bool is_being_promoted(const struct machine *machine)
+{
+    if (!machine->minidb->is_serving) {
+        return false;
+    }
+    const struct replica *replica = cluster_on(machine)->consensus->replicas[0];
+    uint64_t index = 0;
+    const struct raft_config *config = raft_config(replica->raft, &index);
+    return config->members_count == 2 && index > replica->commit_index &&
+           raft_config_is_voter(config, number_on(machine));
+}
+
+TEST(a_vote_that_is_in_doubt_is_reported_also_with_an_absent_third_member)
+{
+    struct many *many = many_new(1, 1, one_group);
+    keys_write(node_at(many, 0), "a");
+    (void)many_add(many);
+    for (uint32_t ms = 0; cluster_on(many->machines[0])->members.count < 2; ms++) {
+        CHECK(ms < LONG_MS);
+        many_wait(many, 1);
+    }
+    many_crash(many, 1, /* power_loss= */ false);
+    many_wait(many, 10000);
+    (void)many_add(many);
+    /* The doubt lasts for less than a millisecond. */
+    uint64_t until_ns = sim_world_now_ns(many->world) + LONG_MS * MS;
+    for (struct sim_turn turn;
+         !is_being_promoted(many->machines[2]) && sim_world_step(many->world, until_ns, &turn);) {
+        const struct machine *running = turn.node != NULL ? sim_node_owner(turn.node) : NULL;
+        CHECK(running == NULL || node_run_once(running->minidb) > 0);
+    }
+    CHECK(is_being_promoted(many->machines[2]));
+    CHECK_EQ(cluster_on(many->machines[2])->members.count, 3);
+    lose(many, 0);
+    CHECK(begins(ASK(node_at(many, 2), "CLUSTER", "RECOVER", "node1", "node2"),
+                 "*6\r\n$8\r\ncomplete\r\n:0\r\n"));
+    keys_check(many->machines[2], "a");
     many_free(many);
 }
 
