@@ -30,42 +30,37 @@ static const char NOTE_NAME[] = "cluster-exists";
 
 /* ── the note of a refusal ───────────────────────────────────────────────────────────────────── */
 
-static int64_t run(struct io *io, struct io_file_op op)
-{
-    return io_file_run(io, &op);
-}
-
 /* Returns false if there is no note.  One that has lost its text counts all the same. */
 static bool note_read(struct io *io, const char *path, char greeter[GREETER_BYTES])
 {
-    int64_t file = run(io, (struct io_file_op){ .kind = IO_FILE_OPEN, .path = path });
+    int64_t file = io_file_run(io, &(struct io_file_op){ .kind = IO_FILE_OPEN, .path = path });
     if (file < 0) {
         return false;
     }
     struct io_file_op op = {
         .kind = IO_FILE_READ, .file = (int)file, .data = greeter, .size = GREETER_BYTES - 1
     };
-    if (run(io, op) <= 0) {
+    if (io_file_run(io, &op) <= 0) {
         (void)snprintf(greeter, GREETER_BYTES, "a member of a cluster");
     }
-    (void)run(io, (struct io_file_op){ .kind = IO_FILE_CLOSE, .file = (int)file });
+    (void)io_file_run(io, &(struct io_file_op){ .kind = IO_FILE_CLOSE, .file = (int)file });
     return true;
 }
 
 static int64_t note_fill(struct io *io, const char *path, char *greeter)
 {
-    int64_t file =
-        run(io, (struct io_file_op){
-                    .kind = IO_FILE_OPEN, .path = path, .flags = IO_FILE_RDWR | IO_FILE_CREATE });
+    int64_t file = io_file_run(io, &(struct io_file_op){ .kind = IO_FILE_OPEN,
+                                                         .path = path,
+                                                         .flags = IO_FILE_RDWR | IO_FILE_CREATE });
     if (file < 0) {
         return file;
     }
-    int64_t result = run(io, (struct io_file_op){ .kind = IO_FILE_WRITE,
-                                                  .flags = IO_FILE_THEN_SYNC,
-                                                  .file = (int)file,
-                                                  .data = greeter,
-                                                  .size = strlen(greeter) });
-    (void)run(io, (struct io_file_op){ .kind = IO_FILE_CLOSE, .file = (int)file });
+    int64_t result = io_file_run(io, &(struct io_file_op){ .kind = IO_FILE_WRITE,
+                                                           .flags = IO_FILE_THEN_SYNC,
+                                                           .file = (int)file,
+                                                           .data = greeter,
+                                                           .size = strlen(greeter) });
+    (void)io_file_run(io, &(struct io_file_op){ .kind = IO_FILE_CLOSE, .file = (int)file });
     return result;
 }
 
@@ -78,7 +73,7 @@ static void note_write(struct io *io, const char *dir, const char *path, char *g
     (void)data_dir_open(io, dir, /* read_only= */ false, meta, &opened, detail, sizeof(detail));
     if (opened != NULL) {
         (void)note_fill(io, path, greeter);
-        (void)run(io, (struct io_file_op){ .kind = IO_FILE_SYNC_DIR, .path = dir });
+        (void)io_file_run(io, &(struct io_file_op){ .kind = IO_FILE_SYNC_DIR, .path = dir });
         data_dir_close(opened);
     }
     mem_free(meta);
@@ -206,7 +201,7 @@ int founding_guard(const struct config *config, struct io *io, struct log *log,
     buffer_printf(&note, "%s/%s", config->data_dir, NOTE_NAME);
     buffer_append_byte(&note, '\0');
     if (config->seed[0] != '\0' || config->found_anyway) {
-        (void)run(io, (struct io_file_op){ .kind = IO_FILE_UNLINK, .path = note.data });
+        (void)io_file_run(io, &(struct io_file_op){ .kind = IO_FILE_UNLINK, .path = note.data });
         return 1;
     }
     char greeter[GREETER_BYTES] = "";

@@ -23,14 +23,10 @@ struct redis_files {
 
 /* ── finding the files ───────────────────────────────────────────────────────────────────────── */
 
-static int64_t run(struct io *io, struct io_file_op op)
-{
-    return io_file_run(io, &op);
-}
-
 static int64_t list(struct io *io, const char *dir, struct buffer *names)
 {
-    return run(io, (struct io_file_op){ .kind = IO_FILE_LIST, .path = dir, .list = names });
+    return io_file_run(io,
+                       &(struct io_file_op){ .kind = IO_FILE_LIST, .path = dir, .list = names });
 }
 
 /* Returns the first of the listed names that is `wanted`, or with `is_suffix` ends in it. */
@@ -64,14 +60,14 @@ static void file_find(struct io *io, const char *dir, const struct buffer *names
         return;
     }
     path_join(out, dir, name);
-    int64_t file = run(io, (struct io_file_op){ .kind = IO_FILE_OPEN, .path = out });
+    int64_t file = io_file_run(io, &(struct io_file_op){ .kind = IO_FILE_OPEN, .path = out });
     if (file < 0) {
         return;
     }
-    if (run(io, (struct io_file_op){ .kind = IO_FILE_SIZE, .file = (int)file }) == 0) {
+    if (io_file_run(io, &(struct io_file_op){ .kind = IO_FILE_SIZE, .file = (int)file }) == 0) {
         out[0] = '\0';
     }
-    (void)run(io, (struct io_file_op){ .kind = IO_FILE_CLOSE, .file = (int)file });
+    (void)io_file_run(io, &(struct io_file_op){ .kind = IO_FILE_CLOSE, .file = (int)file });
 }
 
 /* Since Redis 7 the log is a folder with a manifest.  Several servers may share that folder. */
