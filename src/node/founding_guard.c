@@ -7,6 +7,7 @@
 #include "base/features.h"
 #include "base/mem.h"
 #include "base/version.h"
+#include "control/loop/lifecycle.h"
 #include "control/membership/join_wire.h"
 #include "io/io.h"
 #include "meta/members.h"
@@ -21,6 +22,8 @@ enum {
     /* A member dials again within a second.  If the machine has only just come back, the attempt
      * that is under way may first take another second to time out. */
     LISTEN_MS = 2500,
+    /* On loopback, a member dials a port without a listener again within 100 ms. */
+    LISTEN_BRIEFLY_MS = 250,
     /* No turn counts for more than this, so that a pause of the process does not end the wait. */
     TURN_MS = 100,
     GREETER_BYTES = 256,
@@ -88,7 +91,7 @@ static struct peers *peers_make(const struct config *config, struct io *io)
         .self = { .number = members_number(config->node_id),
                   .incarnation = io_random(io) | 1,
                   .start = io_random(io) | 1,
-                  .cluster_port = config->cluster_port,
+                  .cluster_port = config_cluster_port(config),
                   .version_min = VERSION_OLDEST,
                   .version_max = VERSION_NEWEST,
                   .version = MINIDB_VERSION },
@@ -102,15 +105,15 @@ static struct peers *peers_make(const struct config *config, struct io *io)
     return peers_new(io, &options);
 }
 
-/* A node that cannot listen has heard nothing, and must not take that for silence. */
 static int listen_on_all(const struct config *config, struct peers *peers, struct buffer *error)
 {
+    uint16_t port = config_cluster_port(config);
     for (uint32_t i = 0; i < config->host.count; i++) {
-        int status = peers_listen(peers, config->host.items[i], config->cluster_port);
+        int status = peers_listen(peers, config->host.items[i], port);
         bool is_missing = status == -EADDRNOTAVAIL || status == -EAFNOSUPPORT;
         if (status < 0 && !(is_missing && config->host.is_optional[i])) {
             buffer_printf(error, "cannot listen on %s cluster port %u: %s", config->host.items[i],
-                          config->cluster_port, strerror(-status));
+                          port, strerror(-status));
             return status;
         }
     }
@@ -145,12 +148,12 @@ static void turn(struct io *io, struct peers *peers)
 }
 
 /* Describes in `greeter` the first member that dials this node, if any does. */
-static void greeting_await(struct io *io, struct peers *peers, const volatile sig_atomic_t *stops,
-                           char greeter[GREETER_BYTES])
+static void greeting_await(struct io *io, struct peers *peers, uint64_t listen_ms,
+                           const volatile sig_atomic_t *stops, char greeter[GREETER_BYTES])
 {
     const struct peer_hello *hello = NULL;
     uint64_t waited_ns = 0;
-    while (hello == NULL && *stops == 0 && waited_ns < (uint64_t)LISTEN_MS * NS_PER_MS) {
+    while (hello == NULL && *stops == 0 && waited_ns < listen_ms * NS_PER_MS) {
         uint64_t began_ns = io_clock_ns(io);
         turn(io, peers);
         hello = peers_foreigner(peers);
@@ -166,16 +169,28 @@ static int listen_for_members(const struct config *config, struct io *io, struct
                               const volatile sig_atomic_t *stops, char greeter[GREETER_BYTES],
                               struct buffer *error)
 {
+    bool is_wanted = config_wants_cluster(config);
     struct peers *peers = peers_make(config, io);
     int status = listen_on_all(config, peers, error);
-    if (status == 0) {
-        log_event(log, LOG_INFO, "founding_waits", LOG_U64("port", config->cluster_port),
+    if (status == 0 && !is_wanted && config_is_loopback(config_announce_host(config))) {
+        greeting_await(io, peers, LISTEN_BRIEFLY_MS, stops, greeter);
+    } else if (status == 0) {
+        log_event(log, LOG_INFO, "founding_waits", LOG_U64("port", config_cluster_port(config)),
                   LOG_U64("ms", LISTEN_MS));
         (void)io_notify(io, "STATUS=listening for members of an existing cluster");
-        greeting_await(io, peers, stops, greeter);
+        greeting_await(io, peers, LISTEN_MS, stops, greeter);
     }
     peers_free(peers);
-    return status;
+    /* A node that cannot listen has heard nothing, and must not take that for silence.  But a
+     * standalone node runs without a cluster port that is taken. */
+    return is_wanted ? status : 0;
+}
+
+/* Returns true if the node will open a cluster port that a cluster may know it by. */
+static bool may_be_dialed(const struct config *config)
+{
+    return config_wants_cluster(config) ||
+           (cluster_port_closed_reason(config) == NULL && config_cluster_port(config) != 0);
 }
 
 /* ── the decision ────────────────────────────────────────────────────────────────────────────── */
@@ -208,7 +223,7 @@ int founding_guard(const struct config *config, struct io *io, struct log *log,
     if (note_read(io, note.data, greeter)) {
         return refuse(config, greeter, error);
     }
-    if (!config_wants_cluster(config)) {
+    if (!may_be_dialed(config)) {
         return 1;
     }
     int status = listen_for_members(config, io, log, stops, greeter, error);

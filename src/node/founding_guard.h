@@ -9,8 +9,11 @@
  * The refusal is noted in the data directory.  Otherwise a service manager would repeat the start
  * until the members happen to be silent.
  *
- * A node without `cluster-port` is taken for a standalone node, and does not wait.  A greeting that
- * comes after the founding only raises an alert (control/membership/identity.h).
+ * A node without `cluster-port` is mostly a standalone node, which should not wait for long.  It
+ * can be joined only on loopback, unless it is `insecure`, and members there dial ten times as
+ * often.  So it listens only briefly.
+ *
+ * A greeting that comes after the founding only raises an alert (control/membership/identity.h).
  */
 #pragma once
 

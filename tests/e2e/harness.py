@@ -155,7 +155,8 @@ class Server:
                                      str(word).endswith(".conf")
                                      for word in options)
         self.env = {**os.environ, **({} if is_synced else UNSYNCED),
-                    **(FOUND_AT_ONCE if "--cluster-port" in options else {}), **(env or {})}
+                    **(FOUND_AT_ONCE if "--cluster-port" in options or not is_synced else {}),
+                    **(env or {})}
         self.process = None
 
     def command_line(self) -> list[str]:

@@ -10,8 +10,12 @@
 
 #include "control/cluster.h"
 
+struct config;
 struct replica_log;
 
+/* Returns why a node without cluster options keeps its cluster port closed, or NULL if it opens the
+ * port. */
+const char *cluster_port_closed_reason(const struct config *config);
 /* Opens the cluster port.  `cluster->peers` stays NULL if a standalone node runs without that
  * port. */
 [[nodiscard]] int cluster_listen(struct cluster *cluster, char *error, size_t error_size);

@@ -30,6 +30,12 @@ static uint32_t outgoing_count(const struct peers *peers)
     return count;
 }
 
+void link_connect_failed(struct peer_link *link, int64_t result)
+{
+    link->found_no_listener = result == -ECONNREFUSED;
+    link_down(link, link_error_text(link, result));
+}
+
 void link_connect(struct peer_link *link, const char *host, uint16_t port)
 {
     struct peers *peers = link->peers;
@@ -45,7 +51,7 @@ void link_connect(struct peer_link *link, const char *host, uint16_t port)
         return;
     }
     if (status < 0) {
-        link_down(link, link_error_text(link, status));
+        link_connect_failed(link, status);
         return;
     }
     link->socket = socket;
@@ -199,7 +205,10 @@ void peers_note_down(struct peer_link *link)
     uint32_t min_ms = peers->options.redial_min_ms;
     uint32_t max_ms = peers->options.redial_max_ms;
     bool was_good = link->up_ns != 0 && peers->now_ns - link->up_ns > max_ms * NS_PER_MS;
-    uint32_t backoff_ms = was_good || dial->backoff_ms == 0 ? 2 * min_ms : dial->backoff_ms;
+    bool is_eager =
+        peers->options.is_on_loopback && link->found_no_listener && link->channel == PEER_RAFT;
+    uint32_t backoff_ms =
+        was_good || is_eager || dial->backoff_ms == 0 ? 2 * min_ms : dial->backoff_ms;
     uint64_t half_ns = backoff_ms * NS_PER_MS / 2;
     dial->link = NULL;
     dial->due_ns = peers->now_ns + half_ns + prng_below(&peers->prng, half_ns + 1);

@@ -102,10 +102,11 @@ struct peer_link {
     bool is_announced; /* UP was handed out */
     bool is_down_owed; /* somebody knows the id */
     bool is_send_blocked;
-    bool has_tls_failed;   /* DOWN: one side has refused the other's TLS */
-    uint16_t told_version; /* the cluster version that the other side has from us */
-    uint64_t told_stamp;   /* likewise */
-    uint64_t number;       /* who is there, or has to be; 0: unknown */
+    bool found_no_listener; /* DOWN: the connection was refused */
+    bool has_tls_failed;    /* DOWN: one side has refused the other's TLS */
+    uint16_t told_version;  /* the cluster version that the other side has from us */
+    uint64_t told_stamp;    /* likewise */
+    uint64_t number;        /* who is there, or has to be; 0: unknown */
     struct io_socket *socket;
     char host[64]; /* CONNECTING, while its name is looked up; with `port` */
     uint16_t port;
@@ -243,6 +244,8 @@ void link_down(struct peer_link *link, const char *reason);
 void link_refuse(struct peer_link *link, const char *code, const char *reason);
 /* What a negative result of the io means, for people. */
 const char *link_error_text(const struct peer_link *link, int64_t result);
+/* Takes down a link whose connection could not be made, for the negative errno `result`. */
+void link_connect_failed(struct peer_link *link, int64_t result);
 bool link_is_encrypted(const struct peer_link *link);
 /* Queues our HELLO, with a nonce where there is a secret. */
 void link_say_hello(struct peer_link *link);

@@ -452,7 +452,7 @@ void peers_on_event(struct peers *peers, const struct io_event *event)
     switch (event->kind) {
     case IO_EVENT_CONNECT:
         if (event->result < 0) {
-            link_down(link, link_error_text(link, event->result));
+            link_connect_failed(link, event->result);
         } else {
             link->state = LINK_GREETING;
             peers_greet_first(link);

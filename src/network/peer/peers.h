@@ -75,6 +75,10 @@ struct peers_options {
     uint32_t silence_timeout_ms; /* nothing heard: the link is broken (3000) */
     uint32_t redial_min_ms;      /* (50) */
     uint32_t redial_max_ms;      /* (1000) */
+    /* True if all members are on this machine.  A member whose port refuses connections is then
+     * dialed without a backoff, so that an empty node there need not listen for long to learn of
+     * this cluster (node/founding_guard.h). */
+    bool is_on_loopback;
 };
 
 /* Somebody whom we dial and accept. */

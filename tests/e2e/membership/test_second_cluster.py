@@ -78,6 +78,25 @@ class LostDisk(harness.TestCase):
             self.assertEqual(cluster.ask_until_node(first, "GET", "k"), "v")
             self.assertNotIn("cluster-exists", os.listdir(first.directory))
 
+    def test_without_a_cluster_port(self):
+        first = harness.Server(*SMALL, *AS_DEFAULT, "--node-id", "n1")
+        self.addCleanup(shutil.rmtree, first.directory)
+        self.addCleanup(first.kill)
+        first.start()
+        seed = f"127.0.0.1:{first.port + harness.CLUSTER_PORT_OFFSET}"
+        for name in "n2", "n3":
+            self.enterContext(harness.Server(*SMALL, "--node-id", name, "--seed", seed))
+        first.kill()
+        # A member that backed off would be missed in most of these starts.
+        for _ in range(8):
+            shutil.rmtree(os.path.join(first.directory, "data"))
+            os.remove(first.log_path)
+            first.launch()
+            harness.await_true("it decides", lambda: first.process.poll() is not None
+                               or "event=listening" in first.log())
+            self.assertRegex(first.log(), "is empty, but node 'n[23]'")
+            self.assertEqual(first.process.wait(harness.WAIT_S), 1)
+
     def test_with_a_secret_and_tls_and_threads(self):
         nodes = cluster.Cluster(2, *SMALL, "--cluster-secret", "known to all", is_steady=False)
         authority = certificates.Authority(os.path.join(nodes.directory, "tls"))
@@ -155,13 +174,19 @@ class FirstStart(harness.TestCase):
         self.assertFalse(is_paging(nodes[0]))
         self.assertNotIn("second_cluster", nodes[0].log())
 
-    def test_a_standalone_node_does_not_wait_but_pages(self):
-        with harness.Server() as server:
+    def test_a_standalone_node_only_pages_at_a_later_greeting(self):
+        with harness.Server(*AS_DEFAULT) as server:
             self.assertNotIn("founding_waits", server.log())
             self.assertIn(b"raft_second_cluster:0", server.command("INFO", "raft"))
             self.assertEqual(greet(server.port + harness.CLUSTER_PORT_OFFSET), "CLUSTER")
             await_true("it pages", lambda: f"other_cluster={OTHER} node=stranger" in server.log())
             self.assertIn(b"raft_second_cluster:1", server.command("INFO", "raft"))
+            self.assertEqual(server.command("SET", "k", "v"), b"OK")
+
+    def test_a_standalone_node_starts_although_its_cluster_port_is_taken(self):
+        server = harness.Server(*AS_DEFAULT)
+        with socket.create_server(("127.0.0.1", server.port + harness.CLUSTER_PORT_OFFSET)), server:
+            self.assertIn("event=cluster_port_closed", server.log())
 
     def test_a_name_with_control_characters_is_not_printed(self):
         server, port = self.waiting()
