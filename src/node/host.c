@@ -165,6 +165,7 @@ static void facts_of_log(const struct node *node, struct host_facts *out)
     out->aof_sync_max_us = stats.sync_max_us;
     out->disk_full = aof_is_full(node->shard.aof) || tier_refuses_writes(node->shard.tier) ||
                      node->shard.files != FILES_KEPT;
+    out->files_lost_reason = lost_files_reason(node);
     out->disk_stalled = node->cluster.disk.state == DISK_STALLED;
     out->faults = node->host.faults != NULL ? faults_active(node->host.faults) : 0;
 }

@@ -30,6 +30,11 @@ static const char *reason_of(const struct node *node)
     return displaced != NULL ? displaced : obstacle != NULL ? obstacle : "the repair stands still";
 }
 
+const char *lost_files_reason(const struct node *node)
+{
+    return node->shard.files != FILES_KEPT ? reason_of(node) : NULL;
+}
+
 static void set_displaced(struct node *node, bool is_displaced)
 {
     io_bar_paths(node->io, is_displaced);

@@ -33,6 +33,8 @@ struct lost_files {
 
 /* Advances the watch, and acts on what it has found.  Call it in each turn of the loop. */
 void lost_files_step(struct node *node);
+/* Returns why the node refuses writes for lack of its files, or NULL if it does not. */
+const char *lost_files_reason(const struct node *node);
 /* Returns true while the log must not be written. */
 bool lost_files_hold_log(const struct node *node);
 /* Returns true when the files let the node stop.  Call it in each turn of the loop, once the stop

@@ -69,6 +69,31 @@ static void node_down(struct checker *checker, const struct doctor_node *node)
     }
 }
 
+/* Releases before 0.9.0 lack the facts of this check and the next. */
+static void files_lost(struct checker *checker, const struct doctor_node *node)
+{
+    const char *reason =
+        doctor_fact_find(checker_sheet(checker, node, FROM_INFO), "files_lost_reason");
+    if (reason != NULL && reason[0] != '\0') {
+        FIND(SAY("The node has lost files, and refuses writes: %s.", reason),
+             .advice = "Do not restart it. Run `minidb-cli backup DIR`. Then put its directory "
+                       "back, make a deleted one again, or remove that cause.");
+    }
+}
+
+static void second_cluster(struct checker *checker, const struct doctor_node *node)
+{
+    const char *flag =
+        doctor_fact_find(checker_sheet(checker, node, FROM_INFO), "raft_second_cluster");
+    if (flag != NULL && strcmp(flag, "0") != 0) {
+        FIND("The node is alone, and another cluster expects a member at its address.",
+             .advice = "Its log names that cluster under `second_cluster`. If it belongs there, "
+                       "stop its clients, run `minidb-cli backup DIR`, and start it with an empty "
+                       "directory and `--seed`. Otherwise send `CLUSTER FORGET NAME` to that "
+                       "cluster.");
+    }
+}
+
 static void damage(struct checker *checker, const struct doctor_node *node)
 {
     if (info(checker, node, "files_damaged") > 0 || info(checker, node, "partitions_damaged") > 0 ||
@@ -790,6 +815,11 @@ static void metrics(struct checker *checker, const struct doctor_node *node)
 const struct doctor_check doctor_checks[] = {
     { "node-down", OF_NODE, node_down, "docs/operations/TROUBLESHOOTING.md#symptoms",
       "One more failure can cost the majority." },
+    { "files-lost", OF_NODE, files_lost, "docs/operations/DISK.md#files-that-vanish",
+      "Its memory may be the only copy of the data." },
+    { "second-cluster", OF_NODE, second_cluster,
+      "docs/operations/CLUSTER.md#a-first-node-without-its-disk",
+      "Its clients do not see that cluster's data, and their writes do not reach it." },
     { "damage", OF_NODE, damage, "docs/operations/RECOVERY.md#damage",
       "Keys can be unavailable, or be lost with the next failure." },
     { "room", OF_CLUSTER, room, "docs/operations/CLUSTER.md#room-for-moves",

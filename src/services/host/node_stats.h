@@ -169,6 +169,8 @@ struct host_facts {
     uint64_t scrub_passes, scrub_bytes_read, scrub_files_found, scrub_files_mended;
     /* The number of files that were found damaged and are not repaired yet. */
     uint64_t damaged_files;
+    /* Why the node refuses writes for lack of its files (node/lost_files.h), or NULL. */
+    const char *files_lost_reason;
     uint64_t damaged_partitions;
     /* The number of partitions whose replicas differ without a majority that agrees. */
     uint64_t disputed_partitions;

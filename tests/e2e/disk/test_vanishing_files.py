@@ -40,6 +40,11 @@ def info(server):
         return ask.info(client)
 
 
+def doctor_says(server):
+    return subprocess.run([harness.MINIDB_CLI, "-p", str(server.port), "doctor"],
+                          capture_output=True, text=True, timeout=60).stdout
+
+
 def await_log(server, words):
     harness.await_true(words, lambda: words in server.log())
 
@@ -134,6 +139,7 @@ class Standalone(harness.TestCase):
         data_of(server).rename(data_of(server).with_name("old"))
         shutil.rmtree(data_of(server).with_name("old"))
         self.check_refusal(server)
+        self.assertRegex(doctor_says(server), "files-lost.*has been deleted or renamed")
         backup = subprocess.run([harness.MINIDB_CLI, "-h", "127.0.0.1", "-p", str(server.port),
                                  "backup", os.path.join(server.directory, "backup")],
                                 capture_output=True, text=True, timeout=60)
@@ -143,6 +149,7 @@ class Standalone(harness.TestCase):
         # The first write that is accepted has to survive a crash, with all before it.
         harness.await_true("it writes", lambda: server.command("SET", self.written, "v") == b"OK")
         self.written += 1
+        self.assertNotIn("files-lost", doctor_says(server))
         server.kill()
         self.check_restart(server)
 

@@ -138,6 +138,8 @@ class LostDisk(harness.TestCase):
             own, = re.findall(rf"level=error event=second_cluster cluster=(\w{{32}}) "
                               rf"other_cluster={old} node=n2 ", first.log())
             self.assertNotEqual(own, old)
+            doctor = certificates.run(harness.MINIDB_CLI, "-p", first.port, "doctor")
+            self.assertIn("second-cluster", doctor.stdout)
             self.assertEqual(first.command("SET", "k", "v"), "OK")
 
             # With data it neither waits nor refuses.

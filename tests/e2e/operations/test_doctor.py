@@ -256,7 +256,8 @@ class ThreeNodes(Case):
                          {"the node does not answer"})
         text = self.cli("doctor").stdout
         self.assertEqual(text.count("does not answer"), 2, text)
-        self.assertRegex(text, r"\n  damage, .*disk, .*metrics on n3: the node does not answer\n")
+        self.assertRegex(text,
+                         r"\n  files-lost, .*disk, .*metrics on n3: the node does not answer\n")
 
 
 if __name__ == "__main__":

@@ -38,6 +38,8 @@ static const struct {
 } cases[] = {
     { "", NULL, "0 findings on 3 nodes." },
     { "2Iready=0;2Inot_ready_reason=loading;", "node-down on 2", "loading" },
+    { "2Ifiles_lost_reason=it is gone;*Ifiles_lost_reason=;", "files-lost on 2", "it is gone." },
+    { "1Iraft_second_cluster=1;*Iraft_second_cluster=0;", "second-cluster on 1", "--seed" },
     { "1Ifiles_damaged=1;3Ipartitions_disputed=1;", "damage on 1, 3", "" },
     { "*Ireplicas_without_room=12;", "room", "lack 12 replicas" },
     { "*Inodes_too_small=1;", "room", "too small" },
