@@ -16,6 +16,9 @@ enum {
     IMPORT_PORT = 7001,
 };
 
+/* The printed commands keep a file of this name in the data directory while they import. */
+static const char MARK_NAME[] = "import-unfinished";
+
 /* The paths that `minidb-cli import` takes.  One is empty if there is no such file. */
 struct redis_files {
     char dump[PATH_BYTES], log[PATH_BYTES];
@@ -141,6 +144,13 @@ static bool assume_hidden(const struct config *config, struct io *io, struct red
     return true;
 }
 
+static bool has_mark(const struct config *config, struct io *io)
+{
+    CLEANUP(buffer_free) struct buffer names = { 0 };
+    return list(io, config->data_dir, &names) >= 0 &&
+           name_find(&names, MARK_NAME, /* is_suffix= */ false) != NULL;
+}
+
 /* ── the commands ────────────────────────────────────────────────────────────────────────────── */
 
 void shell_word_append(struct buffer *out, struct slice word)
@@ -209,31 +219,84 @@ static void client_append(const struct config *config, struct buffer *out)
     }
 }
 
+/* Appends `words`, and the path of `name` in the data directory. */
+static void own_path_append(const struct config *config, const char *words, const char *name,
+                            struct buffer *out)
+{
+    char path[PATH_BYTES];
+    path_join(path, config->data_dir, name);
+    option_append(out, words, path);
+}
+
 /* Redis may still have the port, and the import would write there.  So the loop waits with a
- * command that Redis lacks, and nothing is imported unless the node lives. */
-static void advise(const struct config *config, struct slice command, const char *file,
-                   const char *other, struct buffer *out)
+ * command that Redis lacks.  It also ends at a refused login, which then fails the import. */
+static void wait_append(const struct config *config, bool has_password, struct buffer *out)
+{
+    buffer_append_text(out, has_password ? "  until sleep 1; said=$(" : "  until sleep 1;");
+    client_append(config, out);
+    buffer_append_text(
+        out, has_password ? " NODES 2>&1 ); do\n"
+                            "    echo \"$said\"; kill -0 $! || break\n"
+                            "    case $said in *NOAUTH* | *WRONGPASS* | *NOPERM*) break; esac\n"
+                            "  done\n"
+                          : " NODES; do kill -0 $! || break; done\n");
+}
+
+/* The commands are one subshell, so that a shell has read them all before it asks for the password,
+ * and does not keep that.  Nothing is imported unless the node lives, and the node does not outlive
+ * a failed import. */
+static void import_append(const struct config *config, struct slice command, const char *file,
+                          bool has_data, struct buffer *out)
 {
     bool has_password =
         config->requirepass[0] != '\0' || config->user_lines.size > 0 || config->aclfile[0] != '\0';
-    buffer_printf(out, "\nTo import it, stop that server, keep its clients away, %sand run:\n\n ",
-                  has_password ? "export MINIDB_PASSWORD, " : "");
+    buffer_append_text(out, "  (\n ");
+    if (has_password) {
+        buffer_append_text(out, " [ -n \"$MINIDB_PASSWORD$MINIDB_PASSWORD_FILE\" ] ||\n"
+                                "    { printf 'Password: '; stty -echo; "
+                                "IFS= read -r MINIDB_PASSWORD; stty echo; echo; }\n"
+                                "  export MINIDB_PASSWORD\n ");
+    }
+    if (config->appendonly) {
+        own_path_append(config, "mkdir -p -m 700", "", out);
+        own_path_append(config, "&& touch", MARK_NAME, out);
+        buffer_append_text(out, " || exit\n ");
+    }
     buffer_append_slice(out, command);
     if (takes_any_port(config)) {
         buffer_printf(out, " --port %d", IMPORT_PORT);
     }
-    buffer_append_text(out, " --ignore-redis-files yes &\n  until sleep 1;");
+    buffer_append_text(out, " --ignore-redis-files yes &\n");
+    wait_append(config, has_password, out);
+    buffer_append_text(out, "  kill -0 $! &&");
     client_append(config, out);
-    buffer_append_text(out, " NODES; do kill -0 $! || break; done\n  kill -0 $! &&");
-    client_append(config, out);
-    option_append(out, "import", file);
+    option_append(out, has_data ? "import --replace" : "import", file);
+    buffer_append_text(out, " ||\n    { kill $!; wait; exit 1; }\n");
+    if (config->appendonly) {
+        own_path_append(config, " rm", MARK_NAME, out);
+        buffer_append_byte(out, '\n');
+    }
+    buffer_append_text(out, "  )");
+}
+
+static void advise(const struct config *config, struct slice command, const char *file,
+                   const char *other, bool has_data, bool is_marked, struct buffer *out)
+{
+    buffer_printf(out, "\nTo import it%s, stop that server, keep its clients away, and run:\n\n",
+                  has_data ? " again, over any keys of the same names" : "");
+    import_append(config, command, file, has_data, out);
     if (other[0] != '\0') {
         buffer_append_text(out, "\n\nIf that server was last run with `appendonly ");
         buffer_append_text(out, config->redis_paths.is_log_off ? "yes" : "no");
         buffer_append_text(out, "`, import this in its place:");
         shell_word_append(out, slice_from(other));
     }
-    buffer_append_text(out, "\n\nTo start without that data, run:\n\n ");
+    buffer_printf(out, "\n\nTo start %s, run:\n\n ",
+                  has_data ? "with what the node has" : "without that data");
+    if (is_marked) {
+        own_path_append(config, "rm", MARK_NAME, out);
+        buffer_append_text(out, "\n ");
+    }
     buffer_append_slice(out, command);
     buffer_append_text(out, " --ignore-redis-files yes\n\n"
                             "A service takes `ignore-redis-files yes` from its configuration file, "
@@ -247,7 +310,9 @@ bool redis_files_check(const struct config *config, struct io *io, struct log *l
 {
     struct redis_files files = { 0 };
     bool is_seen = find(config, io, &files);
-    if (!is_seen && !(founds && assume_hidden(config, io, &files))) {
+    bool is_marked = config->appendonly && config->seed[0] == '\0' && has_mark(config, io);
+    bool needs_import = founds || is_marked;
+    if (!is_seen && !(needs_import && assume_hidden(config, io, &files))) {
         return true;
     }
     /* Redis loads its log in place of its dump, unless the log is turned off. */
@@ -255,16 +320,24 @@ bool redis_files_check(const struct config *config, struct io *io, struct log *l
         files.log[0] != '\0' && (files.dump[0] == '\0' || !config->redis_paths.is_log_off);
     const char *file = loads_log ? files.log : files.dump;
     const char *other = loads_log ? files.dump : files.log;
-    if (!founds || config->ignore_redis_files) {
+    if (!needs_import || config->ignore_redis_files) {
         log_event(log, config->ignore_redis_files ? LOG_INFO : LOG_WARN, "redis_files_ignored",
                   LOG_STR("file", file), other[0] != '\0' ? LOG_STR("also", other) : LOG_SKIP);
         return true;
     }
-    buffer_printf(error,
-                  "%s %s a file of Redis or Valkey, which minidb does not load by itself, so this "
-                  "node would be empty. Start with --ignore-redis-files yes, and use minidb-cli "
-                  "import if you need that data",
-                  file, is_seen ? "is" : "lies where this user may not look, and may be");
-    advise(config, command, file, other, advice);
+    if (founds) {
+        buffer_printf(
+            error,
+            "%s %s a file of Redis or Valkey, which minidb does not load by itself, so this "
+            "node would be empty. Start with --ignore-redis-files yes, and use minidb-cli "
+            "import if you need that data",
+            file, is_seen ? "is" : "lies where this user may not look, and may be");
+    } else {
+        buffer_printf(error,
+                      "the import of %s has not finished, so this node may lack data. Import it "
+                      "again, or delete the file %s in %s",
+                      file, MARK_NAME, config->data_dir);
+    }
+    advise(config, command, file, other, /* has_data= */ !founds, is_marked, advice);
     return false;
 }

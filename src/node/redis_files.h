@@ -5,6 +5,9 @@
  * start.  It does not load them either, because their server may still be running.  Any other node
  * logs them and goes on.  Nothing is written, so the next start decides alike.
  *
+ * The printed commands leave a mark in the data directory until their import has succeeded.  With
+ * that mark, a node that has data does not start either.
+ *
  * Read next: config/config_redis.h.
  */
 #pragma once

@@ -44,7 +44,7 @@ class Beside(harness.TestCase):
         (self.home / "my redis.conf").write_text(f"port {self.port}\n{lines}\n")
         return [self.home / "minidb", self.home / "my redis.conf", *flags]
 
-    def refused(self, name, lines="", *flags):
+    def refused(self, name, lines="", *flags, words="minidb: {} is a file of Redis"):
         """Demands that the start is refused twice, for this file, and that it changes nothing.
         Returns what it has printed."""
         before = files_in(self.work)
@@ -52,19 +52,21 @@ class Beside(harness.TestCase):
             done = subprocess.run(self.line(lines, *flags), cwd=self.work, env=self.env, text=True,
                                   capture_output=True, timeout=20, check=False)
             self.assertEqual(done.returncode, 1, done.stderr)
-            self.assertIn(f"minidb: {name} is a file of Redis", done.stderr)
+            self.assertIn(words.format(name), done.stderr)
         self.assertEqual(files_in(self.work), before)
         return done.stderr
 
     @contextlib.contextmanager
-    def running(self, line):
+    def running(self, line, typed=""):
         """Yields a process.  At the end, it stops that and all that it has started."""
         def is_over():
             return harness.is_free(self.port + harness.CLUSTER_PORT_OFFSET)
 
         with open(self.home / "out", "w", encoding="utf-8") as out:
             process = subprocess.Popen(line, cwd=self.work, env=self.env, stdout=out, stderr=out,
-                                       stdin=subprocess.DEVNULL, start_new_session=True)
+                                       stdin=subprocess.PIPE, start_new_session=True)
+        with process.stdin:
+            process.stdin.write(typed.encode())
         try:
             yield process
         finally:
@@ -73,11 +75,11 @@ class Beside(harness.TestCase):
             process.wait()
             harness.await_true("the node is gone", is_over)
 
-    def pasted(self, said, number):
+    def pasted(self, said, number, typed=""):
         """Gives the message's first or second block of commands to a shell."""
         blocks = re.findall(r"(?s)run:\n\n(.*?)\n\n", said)
         self.assertEqual(len(blocks), 2, said)
-        return self.running(["sh", "-c", blocks[number]])
+        return self.running(["sh", "-c", blocks[number]], typed)
 
     def output(self):
         return (self.home / "out").read_text()
@@ -174,6 +176,44 @@ class Beside(harness.TestCase):
             client = stack.enter_context(wire.Client(self.port))
             self.assertEqual(client.call("AUTH", "one word"), b"OK")
             self.assertEqual(client.call("mine", "*"), [b"greeting"])
+
+    def test_the_password_is_asked_for_and_a_failed_import_is_remembered(self):
+        self.put("dump.rdb", DUMP)
+        lines = "requirepass 'open sesame'"
+        said = self.refused("./dump.rdb", lines)
+        for typed in "\n", "wrong\n":
+            with self.pasted(said, 0, typed) as shell:
+                self.assertEqual(shell.wait(harness.WAIT_S), 1, self.output())
+                self.assertTrue(harness.is_free(self.port + harness.CLUSTER_PORT_OFFSET))
+            said = self.refused("./dump.rdb", lines, words="import of {} has not finished")
+        with self.pasted(said, 0, "open sesame\n") as shell:
+            self.assertEqual(shell.wait(harness.WAIT_S), 0, self.output())
+            self.assertNotIn("sesame", said + self.output())
+        with self.running(self.line(lines)):
+            self.await_serving()
+            with wire.Client(self.port) as client:
+                client.call("AUTH", "open sesame")
+                self.assertEqual(client.call("GET", "greeting"), b"hello")
+
+    def test_an_interrupted_import_is_repeated_or_given_up(self):
+        self.put("dump.rdb", DUMP)
+        # This client writes a key, and then ends all as a power failure would.
+        (self.home / "minidb-cli").unlink()
+        (self.home / "minidb-cli").write_text(
+            f'#!/bin/sh\n"{harness.MINIDB_CLI}" -p {self.port} SET greeting half && kill -9 0\n')
+        (self.home / "minidb-cli").chmod(0o700)
+        with self.pasted(self.refused("./dump.rdb"), 0) as shell:
+            self.assertEqual(shell.wait(harness.WAIT_S), -signal.SIGKILL)
+        (self.home / "minidb-cli").unlink()
+        (self.home / "minidb-cli").symlink_to(harness.MINIDB_CLI)
+        said = self.refused("./dump.rdb", words="import of {} has not finished")
+        mark, = self.work.rglob("import-unfinished")
+        with self.pasted(said, 1):
+            self.await_serving()
+            self.assertEqual(self.ask("GET", "greeting"), b"half")
+        self.assertFalse(mark.exists())
+        mark.touch()
+        self.imports(said, b"hello")
 
     def test_a_node_with_only_a_socket(self):
         self.put("dump.rdb", DUMP)
