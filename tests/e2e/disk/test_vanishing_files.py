@@ -6,6 +6,7 @@ import os
 import pathlib
 import shutil
 import signal
+import socket
 import subprocess
 
 import e2e_path  # noqa: F401
@@ -249,6 +250,19 @@ class Members(harness.TestCase):
             os.rename(f"{leader.directory}.away", leader.directory)
             await_log(leader, "event=files_usable")
             self.assertEqual(cluster.ask_until(nodes, "GET", "key", "ALL"), "after")
+
+    def test_shutdown_save_does_not_wait_for_the_directory(self):
+        with cluster.Quick(3, *OPTIONS) as nodes:
+            cluster.ask_until(nodes, "SET", "key", "before")
+            leader = nodes.leader_of("key")
+            os.rename(leader.directory, f"{leader.directory}.away")
+            await_log(leader, "event=files_lost")
+            # It holds its log back, so a snapshot would wait for a sync for ever.
+            cluster.ask_until_node(leader, "SET", "key", "after")
+            leader.has_failed = True
+            with socket.create_connection(("127.0.0.1", leader.port)) as connection:
+                connection.sendall(wire.encode("SHUTDOWN", "SAVE"))
+                self.assertEqual(leader.process.wait(30), 1)
 
 
 harness.main()
