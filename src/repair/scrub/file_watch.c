@@ -43,6 +43,9 @@ static void changed_add(struct file_watch *watch, const struct file_check_file *
 
 static bool may_read(const struct file_watch *watch)
 {
+    if (!watch->is_hurried && watch->credit_bytes <= 0) {
+        return false;
+    }
     return watch->is_reading ? !watch->file_check.is_busy
                              : watch->changed_count > 0 && watch->displaced == NULL;
 }
@@ -297,13 +300,16 @@ void file_watch_tick(struct file_watch *watch, uint64_t now_ns)
 {
     if (watch->scrub != NULL && now_ns >= watch->due_ns) {
         watch->due_ns = grid_next(now_ns, FILE_WATCH_MS * NS_PER_MS);
+        watch->is_hurried = watch->is_hurried && !file_watch_is_settled(watch);
+        watch->credit_bytes = watch->credit_bytes < 0 ? watch->credit_bytes : 0;
+        watch->credit_bytes += (int64_t)watch->scrub->rate_bytes_per_s;
         watch->wants_look |= watch->stage == WATCH_IDLE;
     }
 }
 
 void file_watch_ask(struct file_watch *watch)
 {
-    watch->wants_look = watch->wants_all = watch->scrub != NULL;
+    watch->wants_look = watch->wants_all = watch->is_hurried = watch->scrub != NULL;
 }
 
 bool file_watch_is_settled(const struct file_watch *watch)
@@ -329,7 +335,11 @@ void file_watch_step(struct file_watch *watch)
 bool file_watch_take_event(struct file_watch *watch, const struct io_event *event)
 {
     if (event->kind == IO_EVENT_FILE && event->owner == &watch->file_check) {
+        const struct io_file_op *op = &watch->file_check.op;
         watch->file_check.is_busy = false;
+        if (op->kind == IO_FILE_READ && op->result > 0 && !watch->is_hurried) {
+            watch->credit_bytes -= op->result;
+        }
     } else if (event->kind == IO_EVENT_FILE && event->owner == watch) {
         watch->is_busy = false;
     } else {

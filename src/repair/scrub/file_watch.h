@@ -7,7 +7,7 @@
  * other hosts do, and its instances are limited for each user.
  *
  *   a lost file       goes to the scrub's repair, which saves the data again from memory
- *   a changed file    is read whole, and counts as lost only if that shows damage
+ *   a changed file    is read whole at the scrub's rate, and counts as lost if that shows damage
  *   the lock file     is made and locked again
  *   the directory     is `displaced` while its path leads elsewhere, or nowhere
  *
@@ -61,6 +61,10 @@ struct file_watch {
     bool is_reading;
     /* The number of file operations that have read changed files, as a measure of progress. */
     uint64_t reads;
+    /* The bytes that may still be read in this second, or less than 0 after a larger read. */
+    int64_t credit_bytes;
+    /* True while somebody waits for the files to be read, so that the rate does not apply. */
+    bool is_hurried;
 };
 
 /* `scrub` must be initialised, and outlive the watch. */
@@ -70,7 +74,7 @@ void file_watch_deinit(struct file_watch *watch);
 
 /* Schedules the periodic look.  Call it a few times a second. */
 void file_watch_tick(struct file_watch *watch, uint64_t now_ns);
-/* Requests a look at all files that begins after now. */
+/* Requests a look at all files that begins after now, and reads changed ones at full speed. */
 void file_watch_ask(struct file_watch *watch);
 /* Returns true if every look that was requested has ended, with all that it led to reading. */
 bool file_watch_is_settled(const struct file_watch *watch);

@@ -135,6 +135,34 @@ class Standalone(harness.TestCase):
         self.assertEqual(server.stop(), 0)
         self.assertNotIn("file_damaged", server.log())
 
+    def test_touched_files_are_read_slowly_but_before_a_stop(self):
+        def await_look():
+            lock.unlink()
+            harness.await_true("the lock is back", lock.exists)
+
+        def bytes_read():
+            return int(pathlib.Path(f"/proc/{server.process.pid}/io").read_text().split()[1])
+
+        server = self.filled("--scrub-rate", "64kb")
+        lock = data_of(server) / "lock"
+        for number in range(100):
+            server.command("SET", f"large:{number}", os.urandom(100000))
+        await_look()
+        await_look()
+        before = bytes_read()
+        logs = sorted(data_of(server).glob("*.log"))
+        for path in logs:
+            os.utime(path)
+        await_look()
+        await_look()
+        self.assertLess(bytes_read() - before, 100 * 100000 / 2)
+        with open(logs[len(logs) // 2], "r+b") as file:
+            file.seek(50000)
+            file.write(b"damage")
+        self.assertEqual(server.stop(), 0)
+        self.assertIn("event=file_damaged", server.log())
+        self.check_restart(server)
+
     def test_a_deleted_directory_is_left_to_the_operator(self):
         server = self.filled()
         data_of(server).rename(data_of(server).with_name("old"))
