@@ -18,6 +18,7 @@
 #include "base/mem.h"
 #include "base/varint.h"
 #include "meta/members.h"
+#include "node/lost_log_write_detector.h"
 #include "partition/snapshot/group_aux.h"
 #include "replication/partition_state.h"
 #include "replication/replica.h"
@@ -62,6 +63,7 @@ struct check {
     struct buffer *out;
     struct data_dir_meta meta;
     bool has_meta;
+    bool has_kept_power;
     struct members members;    /* of a member of a cluster; else count is 0 */
     struct buffer aux;         /* scratch */
     uint64_t covered_sequence; /* the newest that a good snapshot speaks of */
@@ -220,6 +222,8 @@ static bool look_at_identity(struct check *check)
     struct data_dir *dir = NULL;
     enum data_dir_result result = data_dir_open(check->io, check->dir, /* read_only= */ true,
                                                 &check->meta, &dir, detail, sizeof(detail));
+    check->has_kept_power =
+        result == DATA_DIR_EXISTING && log_note_has_kept_power(check->io, dir, &check->meta);
     data_dir_close(dir);
     switch (result) {
     case DATA_DIR_NEW:
@@ -755,7 +759,7 @@ static void look_at_log(struct check *check)
         failed(check, strerror(-result));
         return;
     }
-    if (check->has_meta && data_dir_kept_power(check->io, &check->meta)) {
+    if (check->has_kept_power) {
         aof_reader_trust_written(reader);
     }
     segments_begin(check, reader);

@@ -25,12 +25,37 @@ static void failure_log(const struct node *node, int status, const char *reason)
                                  "without a reboot may go unnoticed"));
 }
 
-void log_note_open(struct node *node)
+static int note_open(struct io *io, struct data_dir *dir, const struct data_dir_meta *meta,
+                     struct io_note **out_note)
 {
     char name[IO_NOTE_NAME_BYTES];
-    (void)snprintf(name, sizeof(name), "%016" PRIx64 "-%016" PRIx64, node->cluster.meta.identity,
-                   data_dir_birth(node->cluster.data_dir));
-    int status = io_note_open(node->io, name, &node->log_note);
+    (void)snprintf(name, sizeof(name), "%016" PRIx64 "-%016" PRIx64, meta->identity,
+                   data_dir_birth(dir));
+    return io_note_open(io, name, out_note);
+}
+
+static bool note_is_valid(const struct io_note *note, const struct data_dir_meta *meta)
+{
+    uint64_t start = note->words[WORD_START];
+    return start != 0 && start == meta->boots;
+}
+
+bool log_note_has_kept_power(struct io *io, struct data_dir *dir, const struct data_dir_meta *meta)
+{
+    bool without_note = recovery_has_kept_power(io, meta, /* has_note= */ false);
+    bool with_note = recovery_has_kept_power(io, meta, /* has_note= */ true);
+    struct io_note *note = NULL;
+    if (with_note == without_note || note_open(io, dir, meta, &note) < 0) {
+        return without_note;
+    }
+    bool is_valid = note_is_valid(note, meta);
+    io_note_close(io, note, /* is_kept= */ note->words[WORD_START] != 0);
+    return is_valid;
+}
+
+void log_note_open(struct node *node)
+{
+    int status = note_open(node->io, node->cluster.data_dir, &node->cluster.meta, &node->log_note);
     if (status < 0) {
         failure_log(node, status, "$RUNTIME_DIRECTORY, or else /dev/shm, is no usable tmpfs");
     } else if (node->log_note->is_copy) {
@@ -42,8 +67,7 @@ void log_note_lend(const struct node *node, struct recovery_options *options)
 {
     if (node->log_note != NULL) {
         volatile uint64_t *words = node->log_note->words;
-        uint64_t start = words[WORD_START];
-        options->has_note = start != 0 && start == node->cluster.meta.boots;
+        options->has_note = note_is_valid(node->log_note, &node->cluster.meta);
         options->noted_end = options->has_note ? words[WORD_END] : 0;
         options->end_note = &words[WORD_END];
     }

@@ -28,9 +28,15 @@
  */
 #pragma once
 
+struct data_dir;
+struct data_dir_meta;
+struct io;
 struct node;
 struct recovery_options;
 
+/* Returns true if a start would find that the machine has run on since the log in `dir` was
+ * written.  It leaves the note as it is, for that start. */
+bool log_note_has_kept_power(struct io *io, struct data_dir *dir, const struct data_dir_meta *meta);
 /* Opens the shared-memory file that records where the log ends.  Call it once the data directory is
  * locked.  If that fails, the node goes on without the file. */
 void log_note_open(struct node *node);

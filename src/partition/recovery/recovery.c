@@ -482,19 +482,16 @@ static const char BOOT_HIDDEN[] = "hidden";
 static const char BOOT_LOST_CACHE[] = "lost-cache";
 static const char BOOT_LOST_POWER[] = "lost-power";
 
-/* Returns true if the machine has run without a break since the log was last written.  If it hides
- * its boot id, or did so then, the last process's note is the proof: no tmpfs outlasts a boot. */
-static bool has_kept_power(const struct recovery *recovery)
+bool recovery_has_kept_power(struct io *io, const struct data_dir_meta *meta, bool has_note)
 {
-    const struct data_dir_meta *meta = recovery->options->meta;
     const char *then = meta->machine_boot;
     char now[IO_MACHINE_BOOT_BYTES];
-    io_machine_boot(recovery->io, now);
+    io_machine_boot(io, now);
     if (now[0] != '\0' && strcmp(then, BOOT_HIDDEN) != 0) {
-        return data_dir_kept_power(recovery->io, meta);
+        return data_dir_kept_power(io, meta);
     }
     /* A node that has just joined has no note, and has never written the log. */
-    bool is_same_boot = recovery->options->has_note || meta->boots == 0;
+    bool is_same_boot = has_note || meta->boots == 0;
     return is_same_boot && then[0] != '\0' && strcmp(then, BOOT_LOST_CACHE) != 0 &&
            strcmp(then, BOOT_LOST_POWER) != 0;
 }
@@ -506,7 +503,8 @@ static int replay_log(struct recovery *recovery)
     if (status < 0) {
         return fail(recovery, status, "cannot read the log");
     }
-    recovery->result->has_kept_power = has_kept_power(recovery);
+    recovery->result->has_kept_power =
+        recovery_has_kept_power(recovery->io, recovery->options->meta, recovery->options->has_note);
     if (recovery->result->has_kept_power) {
         aof_reader_trust_written(recovery->reader);
     }

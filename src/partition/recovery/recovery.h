@@ -105,6 +105,9 @@ bool recovery_is_settled(const struct consensus *consensus);
  * fields keep their old values, so that a crash does not make it look sound.  For the same reason a
  * stop may only be called clean when the node is settled. */
 void recovery_stamp(struct io *io, bool is_settled, enum aof_sync sync, struct data_dir_meta *meta);
+/* Returns true if the machine has run without a break since the log was last written.  If it hides
+ * its boot id, or did so then, the last process's note is the proof: no tmpfs outlasts a boot. */
+bool recovery_has_kept_power(struct io *io, const struct data_dir_meta *meta, bool has_note);
 /* If the recovery has found that power or cache was lost, makes the meta file's contents say so for
  * as long as recovery_stamp keeps those fields.  A start calls it before it changes any of them. */
 void recovery_stamp_loss(const struct recovery_result *result, struct data_dir_meta *meta);

@@ -2,6 +2,7 @@
 """Nodes that see only the processes in /proc, as under systemd's ProcSubset=pid."""
 
 import os
+import pathlib
 import shutil
 import subprocess
 
@@ -21,11 +22,41 @@ def hide_proc(node):
     return node
 
 
-class Members(NotesCase):
+class HiddenCase(NotesCase):
     def setUp(self):
         super().setUp()
         if subprocess.run([*HIDE, "true"], capture_output=True, check=False).returncode != 0:
             self.skipTest("mount namespaces are not permitted here (root is needed)")
+
+
+class Standalone(HiddenCase):
+    def test_the_offline_check_judges_as_a_start_does(self):
+        def check():
+            return subprocess.run([*HIDE, harness.MINIDB, "--check", data], capture_output=True,
+                                  check=False).returncode
+
+        server = self.enterContext(hide_proc(harness.Server("--appendfsync", "no")))
+        data = pathlib.Path(server.directory, "data")
+        server.command("SET", "key", "first value")
+        log, = data.glob("*.log")
+        heads = set()
+
+        def has_new_watermarks():
+            server.command("SET", "key", "later value")
+            heads.add(log.read_bytes().partition(b"first value")[0])
+            return len(heads) > 2
+        harness.await_true("the log's header counts that write", has_new_watermarks, pause_s=0.1)
+        server.kill()
+        log.write_bytes(log.read_bytes().replace(b"first value", b"other value"))
+        # Only a power loss would explain that, and the note rules one out at each check.
+        self.assertEqual([check(), check()], [3, 3])
+        shutil.rmtree(self.folder)
+        self.assertEqual(check(), 0)
+
+
+class Members(HiddenCase):
+    def setUp(self):
+        super().setUp()
         self.nodes = cluster.Quick(3, *LAX)
         for node in self.nodes.nodes:
             hide_proc(node)
