@@ -362,6 +362,15 @@ groups:
           runbook_url: docs/operations/CLUSTER.md#split-on-demand
           description: Those requests will cost more. SHARDS says how near the split is.
 
+      - alert: MinidbClockWrong
+        expr: minidb_clock_overruled == 1
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }}: the other members do not confirm its clock"
+          runbook_url: docs/operations/MONITORING.md#the-clock
+          description: Keys still expire in time, but not if most clocks go wrong. Check NTP on every machine.
+
       - alert: MinidbStandbyBehind
         expr: minidb_standby_lag_seconds > 60
         for: 5m

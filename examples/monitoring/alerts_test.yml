@@ -142,6 +142,21 @@ tests:
               runbook_url: docs/operations/MEMORY.md#without-maxmemory
               description: At that limit writes are refused, and nothing is evicted. Add memory or nodes, or delete keys.
 
+  - name: a clock that stays overruled is reported, and one that NTP sets first is not
+    interval: 1m
+    input_series:
+      - { series: 'minidb_clock_overruled{instance="wrong"}', values: 1x10 }
+      - { series: 'minidb_clock_overruled{instance="first"}', values: 0x7 1x2 }
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: MinidbClockWrong
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: wrong }
+            exp_annotations:
+              summary: "wrong: the other members do not confirm its clock"
+              runbook_url: docs/operations/MONITORING.md#the-clock
+              description: Keys still expire in time, but not if most clocks go wrong. Check NTP on every machine.
+
   - name: a limit of 0 is none to come near
     interval: 1m
     input_series:

@@ -115,6 +115,7 @@ void cluster_hello(const struct cluster *cluster, struct peer_hello *out)
         .version_min = VERSION_OLDEST,
         .version_max = VERSION_NEWEST,
         .is_machine_full = cluster->upgrade.is_machine_full,
+        .evicts = cluster->evicts,
     };
     memcpy(out->node, self.id, sizeof(out->node));
     memcpy(out->host, self.host, sizeof(out->host));

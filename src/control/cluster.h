@@ -37,6 +37,7 @@
 #include "meta/members.h"
 #include "meta/roster.h"
 #include "meta/targets.h"
+#include "network/peer/protocol_peer.h"
 #include "partition/memory/follower_lru_reports.h"
 #include "storage/data_dir.h"
 
@@ -189,6 +190,8 @@ struct cluster {
     /* True once the other members have had their chance, at startup, to report that this node's log
      * is stale: all have answered, or `ask_until_ms` has passed. */
     bool has_asked_around;
+    /* What this node tells the others that it may evict (node/eviction_policy.h). */
+    enum peer_evicts evicts;
     /* When a member of another cluster last dialed this node while it was alone, by io_clock_ns, or
      * 0 if none has. */
     uint64_t foreigner_ns;

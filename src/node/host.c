@@ -141,8 +141,7 @@ static void facts_of_process(const struct node *node, struct host_facts *out)
     out->redelivered = node->dispatch.redelivery.returned;
     out->redeliver_dropped = node->dispatch.redelivery.dropped;
     out->redeliver_unsettled = redeliver_unsettled(&node->dispatch);
-    out->evicts = node->config->maxmemory_policy != MAXMEMORY_NOEVICTION &&
-                  container_machine_limit(node) == 0;
+    out->evicts = eviction_policy_evicts(node) && container_machine_limit(node) == 0;
     out->maxmemory_policy = config_word(node->config, CONFIG_ID_maxmemory_policy);
     out->defrag_moved = node->defrag.moved;
     out->is_defragmenting = node->defrag.is_running;
@@ -242,6 +241,8 @@ static void facts_of_node(struct host *host, enum facts_wanted wanted, struct ho
         .started_ms = wall_of(node, node->started_ms),
         .clock_steps = node->shard.steps.count,
         .clock_step_ms = node->shard.steps.last_ms,
+        .clock_error_ms = shard_clock_error_ms(&node->shard),
+        .is_clock_overruled = node->shard.time.chosen.is_overruled,
         .port = node_port(node),
         .hz = node->config->hz,
         .commands_processed = node->dispatch.commands_processed,
@@ -413,9 +414,20 @@ static void follow_changes(struct node *node, const struct config_changes *chang
         log_event(node->log, LOG_WARN, "maxmemory_exceeded",
                   LOG_U64("used", budget_used(&node->evict.budget)),
                   LOG_U64("maxmemory", config->maxmemory),
-                  LOG_STR("meaning", config->maxmemory_policy == MAXMEMORY_NOEVICTION
+                  LOG_STR("meaning", !eviction_policy_evicts(node)
                                          ? "writes that need memory are refused"
                                          : "keys are going to be evicted"));
+    }
+}
+
+/* A policy counts as ordered even if it was the same before. */
+static void follow_policy(struct node *node, const struct slice *pairs, uint32_t count)
+{
+    for (uint32_t i = 0; i + 1 < count; i += 2) {
+        if (config_option_find(pairs[i]) == CONFIG_ID_maxmemory_policy) {
+            node->eviction_policy.is_ordered = true;
+            eviction_policy_count(node);
+        }
     }
 }
 
@@ -429,6 +441,7 @@ static int host_config_set(struct host *host, const struct slice *pairs, uint32_
     struct config_changes changes;
     int status = node_tls_config_set(node, pairs, count / 2, &changes, error);
     if (status == 0) {
+        follow_policy(node, pairs, count);
         apply_options(node);
         for (uint32_t i = 0; i + 1 < count; i += 2) {
             log_event(node->log, LOG_INFO, "config_set", LOG_SLICE("name", pairs[i]));
@@ -517,7 +530,7 @@ static uint64_t host_time_us(struct host *host)
 {
     const uint64_t set_back_us = 100000;
     struct node *node = node_of(host);
-    uint64_t wall_us = io_wall_us(node->io);
+    uint64_t wall_us = io_wall_us(node->io) - (uint64_t)shard_clock_error_ms(&node->shard) * 1000;
     uint64_t next_us = node->time_told_us + 1;
     bool is_repeated = wall_us < next_us && next_us - wall_us < set_back_us;
     node->time_told_us = is_repeated ? next_us : wall_us;

@@ -27,6 +27,7 @@
 #include "network/peer/peers.h"
 #include "node/http_monitor.h"
 #include "node/lost_log_write_detector.h"
+#include "node/node_clock.h"
 #include "node/node_disk_tier.h"
 #include "node/node_loading.h"
 #include "node/node_tls.h"
@@ -171,6 +172,7 @@ int node_run_once(struct node *node)
     if (UNLIKELY(node->loading != NULL)) {
         return node_load_run_once(node);
     }
+    shard->time.tolerance_ms = node->config->clock_tolerance_ms;
     shard_tick(shard);
     standstill_look(&node->dispatch, shard->now_sampled_ns);
     users_file_step(node);
@@ -368,27 +370,6 @@ static void sample_rates(struct node *node, uint64_t now_ns)
     rates->sampled_ns = now_ns;
 }
 
-/* What maxmemory-policy says, in terms of entries. */
-static struct kv_evict eviction_of(enum config_maxmemory_policy policy)
-{
-    switch (policy) {
-    case MAXMEMORY_NOEVICTION:
-    case MAXMEMORY_ALLKEYS_LRU:
-    case MAXMEMORY_ALLKEYS_LFU:
-        return (struct kv_evict){ .order = KV_EVICT_UNUSED };
-    case MAXMEMORY_ALLKEYS_RANDOM:
-        return (struct kv_evict){ .order = KV_EVICT_ANY };
-    case MAXMEMORY_VOLATILE_LRU:
-    case MAXMEMORY_VOLATILE_LFU:
-        return (struct kv_evict){ .order = KV_EVICT_UNUSED, .only_volatile = true };
-    case MAXMEMORY_VOLATILE_RANDOM:
-        return (struct kv_evict){ .order = KV_EVICT_ANY, .only_volatile = true };
-    case MAXMEMORY_VOLATILE_TTL:
-        return (struct kv_evict){ .order = KV_EVICT_SOONEST, .only_volatile = true };
-    }
-    UNREACHABLE();
-}
-
 /* What waits to be freed does not count against maxmemory.  So that it does not pile up, as much of
  * it is freed as is newly allocated. */
 static void free_in_step(struct node *node)
@@ -402,14 +383,6 @@ static void free_in_step(struct node *node)
     node->keys_bytes = bytes;
 }
 
-static bool configure_eviction(struct node *node)
-{
-    const struct config *config = node->config;
-    return evict_configure(&node->evict, container_max_data(node),
-                           config->maxmemory_policy != MAXMEMORY_NOEVICTION,
-                           eviction_of(config->maxmemory_policy));
-}
-
 /* Other members write to it also while it pauses its clients. */
 static bool may_evict(const struct node *node)
 {
@@ -421,7 +394,7 @@ static bool may_evict(const struct node *node)
 /* Lets keys go if this is a cache.  It is one without a limit, too: other members may have one. */
 static void evict(struct node *node, uint64_t now_ns)
 {
-    if (UNLIKELY(configure_eviction(node))) {
+    if (UNLIKELY(eviction_policy_follow(node))) {
         node_sample_memory(node); /* the other leaders begin when this one does */
     }
     if (UNLIKELY(container_wants_sample(&node->container))) {
@@ -469,7 +442,8 @@ void node_sample_memory(struct node *node)
     if (node->memory_used > node->memory_peak) {
         node->memory_peak = node->memory_used;
     }
-    (void)configure_eviction(node);
+    eviction_policy_count(node);
+    (void)eviction_policy_follow(node);
     node_tier_sample(node);
     container_sample_budget(node);
     promises_sample(&node->shard);
@@ -520,22 +494,6 @@ static void note_faults(struct node *node)
     buffer_free(&text);
 }
 
-/* The wall clock was set: keys go by it, and what clients are told of their connections. */
-static void note_clock(struct node *node)
-{
-    const struct shard *shard = &node->shard;
-    if (LIKELY(node->steps.count == shard->steps.count)) {
-        return;
-    }
-    server_clock_stepped(node->server, shard->steps.sum_ms - node->steps.sum_ms);
-    node->steps = shard->steps;
-    log_event(node->log, LOG_WARN, "clock_stepped", LOG_I64("by_ms", shard->steps.last_ms),
-              LOG_U64("steps", shard->steps.count),
-              LOG_STR("meaning", shard->steps.last_ms < 0
-                                     ? "keys with an expiry live so much longer"
-                                     : "keys expire so much earlier"));
-}
-
 /* The meta file names the newest segment, so that a missing last file is noticed at start. */
 static void note_segment(struct node *node)
 {
@@ -563,7 +521,7 @@ static void tend_files(struct node *node)
 static bool may_expire(const struct node *node)
 {
     return node->is_expiry_active && !node->cluster.is_stopping &&
-           dispatch_lets_log(&node->dispatch);
+           !shard_is_unsure_of_time(&node->shard) && dispatch_lets_log(&node->dispatch);
 }
 
 /* A round deletes files that a copy needs (control/moves/diverged_log_handling.h). */
@@ -585,7 +543,7 @@ static void housekeeping(struct node *node, uint64_t now_ns)
     expiry_look(&node->expiry, shard);
     relief_look(&node->relief);
     node->next_tick_ns = grid_next(now_ns, NS_PER_S / node->config->hz);
-    note_clock(node);
+    node_clock_tick(node);
     meter_tick(&node->meter, now_ns / NS_PER_MS, shard->now_ms);
     server_tick(node->server, shard->now_ms);
     if (node->http != NULL) {

@@ -21,6 +21,7 @@
 #include "node/acl_users_file.h"
 #include "node/config_file_background_io.h"
 #include "node/container_limits.h"
+#include "node/eviction_policy.h"
 #include "node/free_space.h"
 #include "node/graceful_stop.h"
 #include "node/lost_files.h"
@@ -92,6 +93,7 @@ struct node {
     struct relief relief;
     struct defrag defrag;
     struct evict evict;
+    struct eviction_policy eviction_policy;
     struct expiry expiry;
     struct tier tier; /* with the shard */
     struct container container;
@@ -106,6 +108,7 @@ struct node {
     uint64_t faults_seen;  /* faults.changes, as logged last */
     uint64_t corrupted_seen;
     struct clock_steps steps; /* of the wall clock, as last logged */
+    bool was_overruled;       /* likewise */
     bool is_joining;          /* no member yet: nothing but `join` runs */
     bool rejoins;             /* it was found to be no member any more, and shall ask anew */
     struct stop stop;

@@ -1,7 +1,7 @@
 /*
  * shard.c — see shard.h.  Order of this file: life, expiry, reads.
  *
- * Read next: shard_propose.c, shard_apply.c.
+ * Read next: shard_time.c, shard_propose.c, shard_apply.c.
  */
 #include "partition/shard.h"
 
@@ -17,24 +17,7 @@
 #include "services/standby/standby.h"
 #include "storage/snapshot/snapshot.h"
 
-static const uint64_t NS_PER_MS = 1000000;
-
-enum { CLOCK_STEP_MS = 100 }; /* what no slewing does between two iterations */
-
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
-
-/* Reads both clocks at one moment: a pause between the two would look like a step. */
-static void clocks_read(struct io *io, uint64_t *out_ns, uint64_t *out_wall_ms)
-{
-    enum { TRIES = 3 };
-    const uint64_t moment_ns = 10 * NS_PER_MS;
-    uint64_t took_ns = UINT64_MAX;
-    for (unsigned i = 0; i < TRIES && took_ns > moment_ns; i++) {
-        *out_ns = io_clock_ns(io);
-        *out_wall_ms = io_wall_ms(io);
-        took_ns = io_clock_ns(io) - *out_ns;
-    }
-}
 
 static uint64_t applied_index(const void *shard, uint32_t partition)
 {
@@ -86,10 +69,7 @@ void shard_init(struct shard *shard, struct io *io, uint64_t node, uint32_t part
     shard->answers.seed = prng_next(&shard->prng);
     shard->run = hash_key(slice_make((char *)&shard->prng, sizeof(shard->prng)), hash_seed);
     shard->apply.stage = shard_stage_new();
-    clocks_read(io, &shard->now_sampled_ns, &shard->now_ms);
-    stamp_tick(&shard->clock, shard->now_ms, /* passed_ns= */ 0);
-    shard->timer_ms = shard->now_ms;
-    shard->timer_start_ms = shard->now_ms - shard->now_sampled_ns / NS_PER_MS;
+    shard_start_time(shard);
     for (uint32_t i = 0; i < partitions; i++) {
         kv_set_time(shard->keyspace.partitions[i], shard->now_ms);
     }
@@ -159,59 +139,6 @@ void shard_exchange(struct shard *shard, struct shard *loaded)
     shard->damaged_count = loaded->damaged_count;
     stamp_hear(&shard->clock, loaded->clock.last);
     discards_take(&shard->discards, &loaded->discards);
-}
-
-/* Keys are due by the wall clock as it is now: what was arranged by the one before starts anew. */
-static void clock_stepped(struct shard *shard, int64_t step_ms)
-{
-    shard->steps.count++;
-    shard->steps.last_ms = step_ms;
-    for (uint32_t i = 0; step_ms < 0 && i < shard->keyspace.count; i++) {
-        kv_expiry_turn_back(shard->keyspace.partitions[i], shard->now_ms);
-    }
-}
-
-static int64_t step_between(const struct shard *shard, uint64_t clock_ns, uint64_t wall_ms)
-{
-    int64_t passed_ms = (int64_t)((clock_ns - shard->now_sampled_ns) / NS_PER_MS);
-    return (int64_t)(wall_ms - shard->now_ms) - passed_ms;
-}
-
-static bool is_step(int64_t ms)
-{
-    return ms >= CLOCK_STEP_MS || ms <= -CLOCK_STEP_MS;
-}
-
-void shard_tick(struct shard *shard)
-{
-    io_standby_iterate(&shard->standby);
-    uint64_t clock_ns = io_clock_ns(shard->io);
-    uint64_t wall_ms = io_wall_ms(shard->io);
-    int64_t step_ms = step_between(shard, clock_ns, wall_ms);
-    if (UNLIKELY(is_step(step_ms))) {
-        clocks_read(shard->io, &clock_ns, &wall_ms);
-        step_ms = step_between(shard, clock_ns, wall_ms);
-    }
-    stamp_tick(&shard->clock, wall_ms, clock_ns - shard->now_sampled_ns);
-    shard->now_ms = wall_ms;
-    shard->now_sampled_ns = clock_ns;
-    shard->timer_ms = shard->timer_start_ms + clock_ns / NS_PER_MS;
-    shard->consensus->wall_ms = wall_ms;
-    if (UNLIKELY(shard->keyspace.readouts.count > 0)) {
-        readouts_expire(&shard->keyspace.readouts, wall_ms);
-    }
-    if (UNLIKELY(is_step(step_ms))) {
-        shard->steps.sum_ms += step_ms;
-        clock_stepped(shard, step_ms);
-    }
-}
-
-void shard_compare_clock(struct shard *shard, uint64_t newest_ms)
-{
-    int64_t step_ms = (int64_t)(shard->now_ms - newest_ms);
-    if (newest_ms > shard->now_ms && is_step(step_ms)) {
-        clock_stepped(shard, step_ms);
-    }
 }
 
 /* ── expiry ──────────────────────────────────────────────────────────────────────────────────── */

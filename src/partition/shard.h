@@ -31,6 +31,7 @@
 #include "answer/pending.h"
 #include "base/hybrid_clock.h"
 #include "base/key_patterns.h"
+#include "base/majority_clock.h"
 #include "base/prng.h"
 #include "cluster/raft/quorum.h"
 #include "command/command.h"
@@ -60,7 +61,23 @@ struct tier;
 /* How the wall clock was set since the start; < 0: back. */
 struct clock_steps {
     uint64_t count;
-    int64_t last_ms, sum_ms;
+    int64_t last_ms;
+    /* The sum of the jumps of `now_ms`, which makes none for a wall clock that is overruled. */
+    int64_t sum_ms;
+};
+
+/* What shard_time.c chooses `now_ms` from. */
+struct shard_time {
+    struct clock_exchange exchange;
+    struct majority_clock chosen;
+    /* The option clock-tolerance-ms. */
+    uint32_t tolerance_ms;
+    /* The time of the newest entry that the start has read. */
+    uint64_t logged_ms;
+    /* The monotonic time of the last choice, or 0 if there was none. */
+    uint64_t chosen_ns;
+    /* Until this monotonic time, a majority may still be about to report its clocks. */
+    uint64_t unsure_until_ns;
 };
 
 /* Whether the node's files would bring its data back at the next start (node/lost_files.h). */
@@ -90,10 +107,11 @@ struct shard {
     struct replay replay;
     struct prng prng;
     /* Refreshed once per iteration. */
-    uint64_t now_ms;   /* the wall clock as it is now, of keys and people: it may step, back too */
+    uint64_t now_ms;   /* of keys and people (shard_time.c): it may step, back too */
     uint64_t timer_ms; /* for waiting: the wall clock of the start, going on steadily */
     uint64_t now_sampled_ns, timer_start_ms;
     struct clock_steps steps;
+    struct shard_time time;
 
     struct stamp_clock clock;
     struct backlog *backlog; /* borrowed; NULL: nobody wants the changes */
@@ -142,8 +160,21 @@ void shard_deinit(struct shard *shard);
 /* Scratch of apply (shard_apply.c). */
 struct shard_stage *shard_stage_new(void);
 void shard_stage_free(struct shard_stage *stage);
+/* Samples the clocks for the first time. */
+void shard_start_time(struct shard *shard);
 /* Samples the clocks; called at the start of each iteration. */
 void shard_tick(struct shard *shard);
+/* Returns by how much the machine's wall clock is ahead of `now_ms`. */
+static inline int64_t shard_clock_error_ms(const struct shard *shard)
+{
+    return shard->time.exchange.own_ms - shard->time.chosen.offset_ms;
+}
+/* Returns true while a member that has just started waits for others to confirm its clock.  Only a
+ * group's sole voter can lead meanwhile. */
+static inline bool shard_is_unsure_of_time(const struct shard *shard)
+{
+    return !shard->time.chosen.is_confirmed && shard->now_sampled_ns < shard->time.unsure_until_ns;
+}
 /* A time to wait for that a command took from the wall clock in this iteration; 0 stays 0. */
 static inline uint64_t shard_timer_of(const struct shard *shard, uint64_t wall_ms)
 {

@@ -47,7 +47,7 @@ void read_leases_return(struct consensus *consensus)
 
 uint64_t read_leases_turn_ms(const struct consensus *consensus)
 {
-    uint64_t wall_ms = io_wall_ms(consensus->io);
+    uint64_t wall_ms = io_wall_ms(consensus->io) - (uint64_t)consensus->wall_error_ms;
     return wall_ms > consensus->wall_ms ? wall_ms - consensus->wall_ms : 0;
 }
 

@@ -149,6 +149,7 @@ void link_up(struct peer_link *link)
     peers_wake_at(peers, peers->now_ns + peers->options.ping_interval_ms * NS_PER_MS);
     peers->stats.links_up += 1;
     peers->stats.links_up_total += 1;
+    peers_note_evicts(link);
     path_on_up(link);
 }
 
@@ -306,7 +307,7 @@ static enum link_received frame_take(struct peer_link *link, const struct peer_f
         }
         return LINK_RECEIVED_FRAME;
     }
-    if (frame->kind < PEER_KIND_INTERNAL || frame->kind > KIND_MOVED ||
+    if (frame->kind < PEER_KIND_INTERNAL || frame->kind > KIND_WALL ||
         frame->body.size != INTERNAL_BYTES) {
         return frame_bad(link, "a frame of a kind that is unknown here");
     }
@@ -316,15 +317,19 @@ static enum link_received frame_take(struct peer_link *link, const struct peer_f
                    : frame_bad(link, "the cluster version has risen above this program's");
     }
     uint64_t word = load_u64(frame->body.data);
-    if (frame->kind >= KIND_MOVE) {
+    if (frame->kind == KIND_MOVE || frame->kind == KIND_MOVED) {
         return move_on_frame(link, frame->kind, word)
                    ? LINK_RECEIVED_OTHER
                    : frame_bad(link, "a frame of a move that is not under way");
     }
     if (frame->kind == KIND_PING || frame->kind == KIND_PONG) {
         link->hello.is_machine_full = frame->flags & PING_MACHINE_FULL;
+        link->hello.evicts = frame->flags >> PING_EVICTS_SHIFT & PING_EVICTS_MASK;
+        peers_note_evicts(link);
     }
-    if (frame->kind == KIND_STAMP) {
+    if (frame->kind == KIND_WALL) {
+        link_hear_wall(link, word, frame->flags);
+    } else if (frame->kind == KIND_STAMP) {
         if (link->peers->options.clock != NULL && link->channel != PEER_JOIN) {
             stamp_hear(link->peers->options.clock, word);
         }
@@ -390,6 +395,9 @@ char *link_frame_begin(struct peer_link *link, uint8_t kind, size_t body_max)
     if (UNLIKELY(link->told_version < version)) {
         link_tell_version(link);
     }
+    if (kind <= KIND_PONG && link->channel == PEER_RAFT && link->is_outgoing) {
+        link_tell_wall(link);
+    }
     if (kind < PEER_KIND_INTERNAL && !stamp_tell(link)) {
         return NULL;
     }
@@ -427,8 +435,10 @@ void link_send_word(struct peer_link *link, uint8_t kind, uint64_t word)
 {
     char *body = link_frame_begin(link, kind, INTERNAL_BYTES);
     if (body != NULL) {
-        if ((kind == KIND_PING || kind == KIND_PONG) && link->peers->options.self.is_machine_full) {
-            link->frame_flags = PING_MACHINE_FULL;
+        if (kind == KIND_PING || kind == KIND_PONG) {
+            const struct peer_hello *self = &link->peers->options.self;
+            link->frame_flags = (uint8_t)((self->is_machine_full ? PING_MACHINE_FULL : 0) |
+                                          self->evicts << PING_EVICTS_SHIFT);
         }
         store_u64(body, word);
         link_frame_end(link, INTERNAL_BYTES);

@@ -52,11 +52,12 @@ enum {
     KIND_STAMP,      /* the sender's highest (base/hybrid_clock.h) */
     KIND_MOVE,       /* the token of a move (peer_tunnel_to_direct.c) */
     KIND_MOVED,      /* the same */
+    KIND_WALL,       /* the sender's wall clock (peer_wall_clock.c) */
     INTERNAL_BYTES = 8,
 };
 
-/* The flag of a ping or a pong that repeats peer_hello.is_machine_full. */
-enum { PING_MACHINE_FULL = 1 };
+/* The flags of a ping or a pong repeat peer_hello.is_machine_full, and above it `evicts`. */
+enum { PING_MACHINE_FULL = 1, PING_EVICTS_SHIFT = 1, PING_EVICTS_MASK = 3 };
 
 static_assert(PEER_RAFT == 0 && (int)PEER_CLIENT == MEMBER_DIALS - 1, "they index member.dials");
 
@@ -123,6 +124,10 @@ struct peer_link {
     bool is_mute;
     struct link_tunnel tunnel;
     struct link_move move;
+    /* The other side's wall clock, on a RAFT link that it has dialed. */
+    struct heard_clock wall;
+    /* When our wall clock is to be reported next, and how often it was set before the last time. */
+    uint64_t wall_due_ns, told_steps;
 
     struct buffer input; /* a part of a line or of a frame */
     struct buffer output;
@@ -172,6 +177,9 @@ struct peers_member {
     uint64_t epoch;   /* 0: of our list; else only of a later one: it knows that list, we do not */
     /* Both are false until peers_set_alive is called. */
     bool is_alive, is_doubted;
+    /* What it has last said that it may evict, if `has_said_evicts` is set. */
+    enum peer_evicts evicts;
+    bool has_said_evicts;
     struct peer_dial dials[MEMBER_DIALS]; /* by channel */
     struct peer_path path;
 };
@@ -213,6 +221,7 @@ struct peers {
     struct peer_memory memories[PEER_MEMBERS_MAX];
     char witness_text[LINK_REASON_MAX - 64]; /* scratch */
     uint16_t heard_version;                  /* the highest that a member has said */
+    uint64_t evicts_news;                    /* see peers_evicts_news */
     uint64_t synced;                         /* our own log is on our disk up to here */
 
     struct peer_link *current; /* has received `fresh`, not yet parsed */
@@ -286,6 +295,8 @@ bool peers_knows_later(const struct peers *peers, const struct peer_hello *hello
 void peers_take_in(struct peers *peers, const struct peer_hello *hello);
 /* It has answered a link that we dialed: that is where it is. */
 void peers_note_reached(const struct peer_link *link);
+/* Remembers what the member at the other end may evict, beyond the life of the link. */
+void peers_note_evicts(const struct peer_link *link);
 void peers_now_update(struct peers *peers);
 void peers_mark_dirty(struct peer_link *link);
 void peers_wake_at(struct peers *peers, uint64_t deadline_ns);
@@ -376,6 +387,12 @@ void peers_version_risen(struct peers *peers);
 void link_tell_version(struct peer_link *link);
 /* False: this program cannot run at it. */
 bool link_hear_version(struct peer_link *link, uint64_t version);
+
+/* ── peer_wall_clock.c ───────────────────────────────────────────────────────────────────────── */
+
+/* Queues a report of our wall clock if one is due.  The link is a RAFT link that we have dialed. */
+void link_tell_wall(struct peer_link *link);
+void link_hear_wall(struct peer_link *link, uint64_t wall_ms, uint8_t flags);
 
 /* ── peer_greet.c ────────────────────────────────────────────────────────────────────────────── */
 

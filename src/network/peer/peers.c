@@ -142,7 +142,7 @@ void peers_set_self(struct peers *peers, const struct peer_hello *self)
     bool is_same = old->number == self->number && old->incarnation == self->incarnation &&
                    strcmp(old->cluster, self->cluster) == 0;
     bool has_risen = self->cluster_version > old->cluster_version;
-    bool has_news = self->is_machine_full != old->is_machine_full;
+    bool has_news = self->is_machine_full != old->is_machine_full || self->evicts != old->evicts;
     peers->options.self = *self;
     if (has_risen) {
         peers_version_risen(peers);
@@ -318,6 +318,37 @@ void peers_note_reached(const struct peer_link *link)
             (void)snprintf(member->reached, sizeof(member->reached), "%s", name + is_v6);
         }
     }
+}
+
+void peers_note_evicts(const struct peer_link *link)
+{
+    struct peers *peers = link->peers;
+    uint32_t place = node_index_find(&peers->index, link->number);
+    if (place == NODE_INDEX_NONE || link->channel != PEER_RAFT) {
+        return;
+    }
+    struct peers_member *member = &peers->members[place];
+    enum peer_evicts evicts = link->hello.evicts <= PEER_EVICTS_ALL
+                                  ? (enum peer_evicts)link->hello.evicts
+                                  : PEER_EVICTS_NONE;
+    peers->evicts_news += !member->has_said_evicts || member->evicts != evicts;
+    member->evicts = evicts;
+    member->has_said_evicts = true;
+}
+
+bool peers_evicts(const struct peers *peers, uint64_t number, enum peer_evicts *out)
+{
+    const struct peers_member *member = peers_member_find(peers, number);
+    bool is_known = member != NULL && member->has_said_evicts;
+    if (is_known) {
+        *out = member->evicts;
+    }
+    return is_known;
+}
+
+uint64_t peers_evicts_news(const struct peers *peers)
+{
+    return peers->evicts_news;
 }
 
 void peers_set_removed(struct peers *peers, const struct peer_removed *removed, uint32_t count)

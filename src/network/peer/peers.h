@@ -47,6 +47,7 @@
 #pragma once
 
 #include "base/hybrid_clock.h"
+#include "base/majority_clock.h"
 #include "base/slice.h"
 #include "network/peer/protocol_peer.h"
 
@@ -64,17 +65,18 @@ enum {
 
 /* Times of 0 stand for the default in brackets. */
 struct peers_options {
-    struct peer_hello self;      /* its channel is not used */
-    uint64_t seed;               /* of the redial jitter */
-    uint64_t started_ns;         /* the process, by io_clock_ns */
-    struct stamp_clock *clock;   /* borrowed: members tell each other their stamps; may be NULL */
-    const char *secret;          /* that both sides must know; NULL, "": none.  Not kept */
-    const char *secret_also;     /* likewise: see peers_set_secret */
-    uint32_t hello_timeout_ms;   /* from dialing or accepting to the greeting's end (2000) */
-    uint32_t ping_interval_ms;   /* an idle link says something this often (1000) */
-    uint32_t silence_timeout_ms; /* nothing heard: the link is broken (3000) */
-    uint32_t redial_min_ms;      /* (50) */
-    uint32_t redial_max_ms;      /* (1000) */
+    struct peer_hello self;        /* its channel is not used */
+    uint64_t seed;                 /* of the redial jitter */
+    uint64_t started_ns;           /* the process, by io_clock_ns */
+    struct stamp_clock *clock;     /* borrowed: members tell each other their stamps; may be NULL */
+    struct clock_exchange *clocks; /* likewise their wall clocks */
+    const char *secret;            /* that both sides must know; NULL, "": none.  Not kept */
+    const char *secret_also;       /* likewise: see peers_set_secret */
+    uint32_t hello_timeout_ms;     /* from dialing or accepting to the greeting's end (2000) */
+    uint32_t ping_interval_ms;     /* an idle link says something this often (1000) */
+    uint32_t silence_timeout_ms;   /* nothing heard: the link is broken (3000) */
+    uint32_t redial_min_ms;        /* (50) */
+    uint32_t redial_max_ms;        /* (1000) */
     /* True if all members are on this machine.  A member whose port refuses connections is then
      * dialed without a backoff, so that an empty node there need not listen for long to learn of
      * this cluster (node/founding_guard.h). */
@@ -144,6 +146,13 @@ void peers_announce(struct peers *peers, uint8_t kind, struct slice body);
 /* The numeric address where the member answered us last, whatever its name means by now; false: it
  * has not answered there since it has its present address. */
 [[nodiscard]] bool peers_reached(const struct peers *peers, uint64_t number, char out[64]);
+
+/* Writes the offsets of the wall clocks of the linked members, and returns their number. */
+uint32_t peers_wall_clocks(const struct peers *peers, int64_t out_offsets_ms[PEER_MEMBERS_MAX]);
+/* Gets what a member has last said that it may evict.  Returns false if it was never linked. */
+[[nodiscard]] bool peers_evicts(const struct peers *peers, uint64_t number, enum peer_evicts *out);
+/* Returns a number that rises whenever a member says something new about that. */
+uint64_t peers_evicts_news(const struct peers *peers);
 
 /* Data directories whose nodes belong here no more (copied; at most PEER_REMOVED_MAX): they are
  * told so. */

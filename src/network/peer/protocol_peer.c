@@ -61,6 +61,7 @@ static bool may_be_missing(const struct hello_member *member)
            member->offset == offsetof(struct peer_hello, ports.sentinel) ||
            member->offset == offsetof(struct peer_hello, ports.replica) ||
            member->offset == offsetof(struct peer_hello, is_machine_full) ||
+           member->offset == offsetof(struct peer_hello, evicts) ||
            member->offset == offsetof(struct peer_hello, tunnel_from) ||
            member->offset == offsetof(struct peer_hello, tunnel_to);
 }
@@ -79,6 +80,7 @@ static const struct hello_member hello_shorts[] = {
     { "version_min", offsetof(struct peer_hello, version_min), sizeof(uint16_t) },
     { "version_max", offsetof(struct peer_hello, version_max), sizeof(uint16_t) },
     { "machine_full", offsetof(struct peer_hello, is_machine_full), sizeof(uint16_t) },
+    { "evicts", offsetof(struct peer_hello, evicts), sizeof(uint16_t) },
 };
 
 enum {

@@ -61,6 +61,9 @@ struct peer_ports {
     uint16_t tls, sentinel, replica;
 };
 
+/* The keys that a node's maxmemory-policy may evict. */
+enum peer_evicts : uint8_t { PEER_EVICTS_NONE, PEER_EVICTS_VOLATILE, PEER_EVICTS_ALL };
+
 /* Who a node is.  Texts are NUL-terminated UTF-8. */
 struct peer_hello {
     char node[64];        /* its id */
@@ -88,6 +91,8 @@ struct peer_hello {
     /* 1 if it would refuse writes at the next cluster version, because its machine is full.  The
      * flags of each ping and of each answer to one keep this up to date. */
     uint16_t is_machine_full;
+    /* An enum peer_evicts, which those flags keep up to date as well. */
+    uint16_t evicts;
     char version[32];                  /* of the program: for people */
     char zone[64];                     /* "": none */
     char nonce[PEER_NONCE_TEXT_BYTES]; /* of this one link; "": without cluster-secret */

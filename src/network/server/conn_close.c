@@ -102,7 +102,9 @@ static uint32_t claim_waited_ms(const struct conn *conn)
         conn->info.close != CONN_CLOSE_UNSEEN) {
         return UINT32_MAX;
     }
-    uint64_t idle_ms = io_wall_ms(conn->server->io) - conn->info.active_ms;
+    const struct server *server = conn->server;
+    uint64_t now_ms = io_wall_ms(server->io) - (uint64_t)server->options.wall_error_ms;
+    uint64_t idle_ms = now_ms - conn->info.active_ms;
     return (uint32_t)min_u64(max_u64(idle_ms, conn_input_waited_ms(conn)), UINT32_MAX);
 }
 

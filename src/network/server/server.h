@@ -65,6 +65,8 @@ struct server_options {
     uint64_t buffers_limit_bytes; /* of all together: over it the largest is closed.  0: none */
     uint32_t extra_copies;        /* of a waiting request, in the log's buffer and on links */
     uint64_t idle_timeout_s;      /* 0: none */
+    /* The machine's wall clock is so far ahead of the time that server_tick is given. */
+    int64_t wall_error_ms;
     /* A connection of the Redis protocol is closed where it would get NOQUORUM or UNKNOWN. */
     bool closes_on_timeout;
     struct name_translator translator;

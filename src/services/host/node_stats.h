@@ -104,6 +104,9 @@ struct host_facts {
     uint64_t clock_steps;
     /* The size of the wall clock's last jump. */
     int64_t clock_step_ms;
+    /* How far the wall clock is ahead of the time that keys expire by. */
+    int64_t clock_error_ms;
+    bool is_clock_overruled;
     const char *version, *git_revision, *node_id, *run_id, *config_file;
     /* The number of I/O threads besides the main loop's, and the number of clients that they
      * serve. */

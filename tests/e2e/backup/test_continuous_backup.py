@@ -633,7 +633,8 @@ class WrongClocks(Case):
         self.assertIn(begin_ms, range(right, wrong + 1))
 
     def test_one_leader_of_several_is_ahead_while_the_base_is_taken(self):
-        nodes = self.enterContext(cluster.Cluster(3, *SMALL, "--chaos", "yes", is_sharded=True))
+        nodes = self.enterContext(cluster.Cluster(3, *SMALL, "--chaos", "yes",
+                                                  "--clock-tolerance-ms", "0", is_sharded=True))
         nodes[1].command("FAULT", "CLOCK", HOUR_MS)
         with Follower(nodes[0].port, self.directory) as follower:
             follower.says("took a base")

@@ -69,13 +69,13 @@ TEST(each_node_fails_and_restarts_in_turn)
 TEST(leaders_hand_over_between_skewed_clocks)
 {
     struct stage stage = stage_new(4, /* has_groups= */ true);
-    sim_node_wall_step(stage.many->machines[1]->node, 3600000);
-    sim_node_wall_step(stage.many->machines[2]->node, -3600000);
+    skew_clock(stage.many->machines[1], 3600000);
+    skew_clock(stage.many->machines[2], -3600000);
     for (uint32_t i = 0; i < 3; i++) {
         CHECK(ASK(connected(stage.many->machines[i]), "FAILOVER")[0] != '-');
         CHECK(follows(&stage));
     }
-    sim_node_wall_step(stage.many->machines[1]->node, -3600000);
+    skew_clock(stage.many->machines[1], -3600000);
     CHECK(follows(&stage));
     stage_free(&stage);
 }

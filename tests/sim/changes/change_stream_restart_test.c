@@ -307,9 +307,9 @@ static void roll_back(uint32_t count, int64_t lead_ms)
     static const char *const names[] = { "v1", "v2", "v3", "v4", "v5" };
     struct many *many = nodes_new(count);
     struct sim_node *volumes[ARRAY_COUNT(names)];
-    sim_node_wall_step(many->machines[0]->node, lead_ms);
+    skew_clock(many->machines[0], lead_ms);
     struct mark before = now(many);
-    sim_node_wall_step(many->machines[0]->node, -lead_ms);
+    skew_clock(many->machines[0], -lead_ms);
     put(many, "a");
     stop_all(many, 0);
     for (uint32_t i = 0; i < count; i++) {

@@ -364,8 +364,8 @@ TEST(clocks_that_went_back_do_not_bring_the_old_leader_back)
     for (uint64_t seed = 0; seed < 4; seed++) {
         struct scene scene = three_new(seed, "1");
         elect_again(&scene);
-        sim_node_wall_step(scene.rolled->node, -3600 * 1000);
-        sim_node_wall_step(scene.behind->node, -3600 * 1000);
+        skew_clock(scene.rolled, -3600 * 1000);
+        skew_clock(scene.behind, -3600 * 1000);
         fork_history(&scene);
         count_up(scene.behind, "{k}new", LOST);
         uint64_t term = replica_on(&scene.nodes, scene.behind)->term;

@@ -158,7 +158,7 @@ TEST(keys_expire_by_the_leaders_clock)
 {
     for (int64_t step_ms = -3600000; step_ms <= 3600000; step_ms += 7200000) {
         struct several nodes = warmed(5, 3);
-        sim_node_wall_step(nodes.first->node, step_ms);
+        skew_clock(nodes.first, step_ms);
         CHECK(begins(ASK(nodes.leader, "PEXPIRE", "k", "10000"), ":1"));
         wait_ms(&nodes, 3000);
         CHECK(begins(ASK(nodes.first, "TTL", "k"), ":7\r\n"));

@@ -178,7 +178,7 @@ TEST(keys_expire_by_the_leaders_clock)
         struct several nodes = holding();
         CHECK(begins(ASK(nodes.leader, "PEXPIRE", "k", "100000"), ":1"));
         wait_ms(&nodes, 10);
-        sim_node_wall_step(nodes.first->node, step_ms);
+        skew_clock(nodes.first, step_ms);
         uint64_t before = leased(nodes.first);
         CHECK(begins(ASK(nodes.first, "TTL", "k"), ":100\r\n"));
         CHECK_EQ(leased(nodes.first), before); /* the step has suspended the lease */

@@ -62,8 +62,8 @@ TEST(keys_expire_by_the_leaders_clock)
 {
     struct several nodes = warmed(4, 3, "1");
     nodes.leader->minidb->is_expiry_active = false;
-    sim_node_wall_step(nodes.first->node, 3600000);
-    sim_node_wall_step(nodes.second->node, -3600000);
+    skew_clock(nodes.first, 3600000);
+    skew_clock(nodes.second, -3600000);
     CHECK(begins(say(nodes.leader, "PEXPIRE k 1000"), ":1"));
     CHECK(begins(say(nodes.first, COUNT("*")), FOUND(1)));
     wait_ms(&nodes, 1000);

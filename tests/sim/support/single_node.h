@@ -70,6 +70,13 @@ static inline void option(struct machine *machine, const char *name, const char 
                         &error));
 }
 
+/* Sets the wall clock, and makes the node go by it whatever the other members' clocks show. */
+static inline void skew_clock(struct machine *machine, int64_t step_ms)
+{
+    option(machine, "clock-tolerance-ms", "0");
+    sim_node_wall_step(machine->node, step_ms);
+}
+
 static inline void log_line(void *owner, const char *event, const struct log_field *fields)
 {
     const struct machine *machine = owner;

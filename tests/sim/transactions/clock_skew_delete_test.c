@@ -17,7 +17,7 @@ static const char string[] = "SET %p 1", hash[] = "HSET %p f 1 g 1", set[] = "SA
 static struct scene skewed(uint64_t seed)
 {
     struct scene scene = scene_new(seed);
-    sim_node_wall_step(scene.home->node, AHEAD_MS);
+    skew_clock(scene.home, AHEAD_MS);
     wait_ms(&scene.nodes, 1000);
     return scene;
 }
