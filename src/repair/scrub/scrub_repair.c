@@ -33,6 +33,9 @@ struct scrub_flaw {
     /* True if the repair is complete except for a sync of the directory, without which a power loss
      * could bring the bad file back. */
     bool is_over;
+    /* True if the snapshot was newer than its partition's when it was found.  It may then be the
+     * very file whose write is about to end, which therefore does not count as its repair. */
+    bool was_ahead;
 };
 
 enum need { NEED_NOTHING, NEED_TIME, NEED_META, NEED_NAME, NEED_ROUND, NEEDS };
@@ -47,7 +50,9 @@ void scrub_mend_add(struct scrub_mend *mend, const struct file_check_file *file,
     if (file->kind == FILE_CHECK_META) {
         data_dir_copy_distrust(mend->data_dir, (unsigned)file->number);
     } else if (file->kind == FILE_CHECK_SNAPSHOT) {
-        mend->snapshots->shard->groups[file->group].wants_snapshot = true;
+        struct group *group = &mend->snapshots->shard->groups[file->group];
+        group->wants_snapshot = true;
+        mend->flaws[mend->count - 1].was_ahead = file->number > group->snapshot_index;
         scrub_fetch_want(&mend->fetch, file->group);
     } else {
         /* All partitions are compared, because it is unknown whose records the damaged log segment
@@ -188,6 +193,10 @@ static enum need mend_snapshot(struct scrub_mend *mend, struct scrub_flaw *flaw)
     if (consensus_replica(shard->consensus, flaw->file.group)->is_vacated) {
         /* The node has dropped this partition's group, so its files are deleted anyway. */
         return NEED_NOTHING;
+    }
+    if (flaw->was_ahead && index == group->snapshot_index) {
+        flaw->was_ahead = false;
+        group->wants_snapshot = true;
     }
     group->wants_snapshot |=
         index > group->snapshot_index ||
