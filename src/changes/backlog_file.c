@@ -74,7 +74,8 @@ static int file_write(struct changes *changes, const struct data_dir_meta *meta,
     state_file_put(&state_file, meta->boots);
     state_file_put(&state_file, shard->run);
     state_file_put(&state_file, stamp_next(&shard->clock));
-    state_file_put(&state_file, shard->now_ms);
+    /* The next start knows only the machine's own clock. */
+    state_file_put(&state_file, shard->now_ms + (uint64_t)shard_clock_error_ms(shard));
     state_file_put(&state_file, changes->wanted_until_ms - shard->timer_ms);
     state_file_put(&state_file, changes->past.floor);
     state_file_put(&state_file, changes->past.count);

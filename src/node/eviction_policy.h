@@ -3,7 +3,7 @@
  *
  * A leader evicts on all replicas, so one node with the configuration file of a cache could empty a
  * database.  A policy from a file or a flag therefore reaches only as far as most members' policies
- * do.  Members that this process has never heard from are left out.  So a cache whose nodes agree
+ * do.  Members whose policy is not known (peers_evicts) are left out.  So a cache whose nodes agree
  * evicts whoever is down, and a leader has always heard from its voters.
  *
  * A policy from CONFIG SET needs no majority, because a client that is written for one Redis sends

@@ -383,10 +383,11 @@ static void free_in_step(struct node *node)
     node->keys_bytes = bytes;
 }
 
-/* Other members write to it also while it pauses its clients. */
+/* Other members write to it also while it pauses its clients.  A member that still waits for the
+ * others' clocks has not heard their policies either. */
 static bool may_evict(const struct node *node)
 {
-    return node->evict.is_on &&
+    return node->evict.is_on && !shard_is_unsure_of_time(&node->shard) &&
            (node->cluster.members.count > 1 ? dispatch_lets_evict
                                             : dispatch_lets_log)(&node->dispatch);
 }

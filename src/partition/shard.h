@@ -72,8 +72,8 @@ struct shard_time {
     struct majority_clock chosen;
     /* The option clock-tolerance-ms. */
     uint32_t tolerance_ms;
-    /* The time of the newest entry that the start has read. */
-    uint64_t logged_ms;
+    /* The offset of a clock that showed, at the start, the time of the log's newest entry. */
+    int64_t logged_offset_ms;
     /* The monotonic time of the last choice, or 0 if there was none. */
     uint64_t chosen_ns;
     /* Until this monotonic time, a majority may still be about to report its clocks. */

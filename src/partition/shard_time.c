@@ -46,6 +46,7 @@ void shard_start_time(struct shard *shard)
     shard->timer_start_ms = shard->now_ms - shard->now_sampled_ns / NS_PER_MS;
     shard->time.exchange.own_ms = offset_of(shard->now_ms, shard->now_sampled_ns);
     shard->time.chosen.offset_ms = shard->time.exchange.own_ms;
+    shard->time.logged_offset_ms = offset_of(0, shard->now_sampled_ns);
 }
 
 static bool is_step(int64_t ms)
@@ -85,7 +86,7 @@ static void choose(struct shard *shard, uint64_t clock_ns)
         .count = 1 + peers_wall_clocks(shard->consensus->peers, offsets_ms + 1),
         .members = shard->consensus->members->count,
         .tolerance_ms = time->tolerance_ms,
-        .past_ms = offset_of(time->logged_ms, clock_ns),
+        .past_ms = time->logged_offset_ms,
     };
     majority_clock_choose(&time->chosen, &poll);
     if (time->chosen_ns == 0) {
@@ -149,7 +150,7 @@ void shard_tick(struct shard *shard)
 void shard_compare_clock(struct shard *shard, uint64_t newest_ms)
 {
     int64_t step_ms = (int64_t)(shard->now_ms - newest_ms);
-    shard->time.logged_ms = newest_ms;
+    shard->time.logged_offset_ms = offset_of(newest_ms, shard->now_sampled_ns);
     if (newest_ms > shard->now_ms && is_step(step_ms)) {
         count_step(shard, step_ms);
         turn_back(shard);

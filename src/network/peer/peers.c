@@ -339,7 +339,9 @@ void peers_note_evicts(const struct peer_link *link)
 bool peers_evicts(const struct peers *peers, uint64_t number, enum peer_evicts *out)
 {
     const struct peers_member *member = peers_member_find(peers, number);
-    bool is_known = member != NULL && member->has_said_evicts;
+    /* Among many members, one that is not dialed may have changed its policy unheard. */
+    bool is_known = member != NULL && member->has_said_evicts &&
+                    (!peers->are_many || member->dials[PEER_RAFT].needed_ns != 0);
     if (is_known) {
         *out = member->evicts;
     }

@@ -149,7 +149,8 @@ void peers_announce(struct peers *peers, uint8_t kind, struct slice body);
 
 /* Writes the offsets of the wall clocks of the linked members, and returns their number. */
 uint32_t peers_wall_clocks(const struct peers *peers, int64_t out_offsets_ms[PEER_MEMBERS_MAX]);
-/* Gets what a member has last said that it may evict.  Returns false if it was never linked. */
+/* Gets what a member has last said that it may evict.  Returns false if it was never linked,
+ * or is one of many and not needed now. */
 [[nodiscard]] bool peers_evicts(const struct peers *peers, uint64_t number, enum peer_evicts *out);
 /* Returns a number that rises whenever a member says something new about that. */
 uint64_t peers_evicts_news(const struct peers *peers);

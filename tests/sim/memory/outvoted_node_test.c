@@ -93,6 +93,20 @@ TEST(a_leader_with_a_wrong_clock_keeps_the_true_time)
     }
 }
 
+/* The wrong clock soon passes the time of the last entry that the start has read. */
+TEST(a_node_that_restarts_beside_a_late_clock_never_follows_it)
+{
+    struct several nodes = cluster_with(2, NULL, NULL);
+    sim_node_wall_step(nodes.first->node, -30000);
+    int64_t end_ms = put(&nodes, nodes.leader, "k");
+    stop(nodes.leader);
+    start(nodes.leader);
+    wait_ms(&nodes, 60000);
+    make_leader(&nodes, nodes.leader);
+    CHECK(says(nodes.leader, "clock_overruled:0") && lives_until(&nodes, "k", end_ms));
+    several_free(&nodes);
+}
+
 TEST(a_step_of_all_clocks_takes_effect)
 {
     for (uint32_t count = 2; count <= 3; count++) {
@@ -179,6 +193,22 @@ TEST(a_cache_evicts_while_a_node_is_away)
     start(nodes.leader);
     wait_ms(&nodes, 8000);
     CHECK_EQ(survivors(&nodes), 0);
+    several_free(&nodes);
+}
+
+TEST(a_sole_voter_hears_the_others_before_it_evicts)
+{
+    struct several nodes = cluster_with(3, "replication-factor", "1");
+    CHECK(begins(ASK(nodes.leader, "SET", "k", "v"), "+OK"));
+    stop(nodes.leader);
+    option(nodes.leader, "maxmemory-policy", "allkeys-lru");
+    option(nodes.leader, "maxmemory", "1");
+    cut_off(&nodes, nodes.leader);
+    start(nodes.leader);
+    wait_ms(&nodes, 1000);
+    sim_net_heal(nodes.world);
+    wait_ms(&nodes, 5000);
+    CHECK(holds(&nodes, nodes.leader, "k"));
     several_free(&nodes);
 }
 
