@@ -27,7 +27,9 @@ static const char *reason_of(const struct node *node)
 {
     const char *displaced = node->lost_files.watch.displaced;
     const char *obstacle = node->scrub.mend.obstacle;
-    return displaced != NULL ? displaced : obstacle != NULL ? obstacle : "the repair stands still";
+    return displaced != NULL  ? displaced
+           : obstacle != NULL ? obstacle
+                              : "the data is not saved again yet";
 }
 
 const char *lost_files_reason(const struct node *node)
@@ -51,13 +53,18 @@ void lost_files_step(struct node *node)
         set_displaced(node, node->lost_files.watch.displaced != NULL);
     }
     enum files_state state = state_of(node);
-    if (LIKELY(state == before)) {
+    if (LIKELY(state == FILES_KEPT && before == FILES_KEPT)) {
         return;
     }
+    struct lost_files *lost = &node->lost_files;
+    const char *cause =
+        state == FILES_DISPLACED ? lost->watch.displaced : node->scrub.mend.obstacle;
     node->shard.files = state;
     if (state == FILES_KEPT) {
+        lost->logged_cause = NULL;
         log_event(node->log, LOG_INFO, "files_usable", LOG_STR("writes", "accepted"));
-    } else if (before != FILES_DISPLACED) {
+    } else if (cause != NULL && cause != lost->logged_cause) {
+        lost->logged_cause = cause;
         log_event(node->log, LOG_ERROR, "files_lost", LOG_STR("data_dir", node->config->data_dir),
                   LOG_STR("reason", reason_of(node)), LOG_STR("writes", "refused"),
                   LOG_STR("meaning", "memory may be the only copy: do not restart this node"));

@@ -21,6 +21,8 @@ struct node;
 
 struct lost_files {
     struct file_watch watch;
+    /* The static text of the last `files_lost`, or NULL while writes are accepted. */
+    const char *logged_cause;
     /* True once the stop has only the files left to wait for. */
     bool is_stopping;
     /* The number of repaired files when the stop last asked for a look. */

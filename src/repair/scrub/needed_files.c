@@ -304,10 +304,22 @@ enum needed_verdict needed_files_judge(struct needed_files *needed, uint32_t i,
     return was_known ? NEEDED_CHANGED : NEEDED_FINE;
 }
 
+/* Returns true if the node has made this file since the last inspection of its own directory. */
+static bool is_fresh(const struct needed_files *needed, uint32_t i)
+{
+    const struct needed_file *file = &needed->files[i];
+    const struct io_inspected *item = &needed->items[i];
+    if (file->is_open) {
+        return item->is_held;
+    }
+    return known_version(needed, file) == 0 &&
+           (file->file.kind != FILE_CHECK_META || judge_meta(file, item) == NULL);
+}
+
 bool needed_files_are_found(const struct needed_files *needed)
 {
     for (uint32_t i = 0; i < needed->count; i++) {
-        if (needed->items[i].size > 0) {
+        if (needed->items[i].size > 0 && !is_fresh(needed, i)) {
             return true;
         }
     }

@@ -68,7 +68,8 @@ void needed_files_unselect(struct needed_files *needed);
 /* Judges the selected file `i` after the inspection.  *out_detail says what is wrong with it. */
 enum needed_verdict needed_files_judge(struct needed_files *needed, uint32_t i,
                                        const char **out_detail);
-/* Returns true if the inspection has found any of the files. */
+/* Returns true if the inspection of a new directory has found any of the files.  Those do not count
+ * that the node may have made there itself before it noticed. */
 bool needed_files_are_found(const struct needed_files *needed);
 /* Returns true if the inspection has found a meta file of another node. */
 bool needed_files_are_foreign(const struct needed_files *needed);

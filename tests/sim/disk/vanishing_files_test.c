@@ -327,6 +327,23 @@ TEST(a_deleted_directory_is_not_made_anew_but_a_new_one_is_filled)
     end_with_all_keys(machine);
 }
 
+TEST(a_new_directory_is_filled_although_the_log_has_got_there_first)
+{
+    struct machine *machine = filled(6, "16", 48);
+    while (machine->minidb->lost_files.watch.stage == WATCH_IDLE) {
+        pass(machine, SECOND / 50000, /* until_answer= */ false);
+    }
+    wait_for(machine, 10);
+    sim_disk_remove_dir(machine->node, "/data");
+    sim_disk_make_dir(machine->node, "/data");
+    write_keys(machine, 48);
+    CHECK(files_in(machine, "/data") > 0 && machine->minidb->shard.files == FILES_KEPT);
+    wait_for(machine, 6000);
+    write_keys(machine, 1);
+    power_off(machine);
+    end_with_all_keys(machine);
+}
+
 TEST(a_stop_without_the_directory_fails)
 {
     struct machine *machine = filled(7, "16", 48);
