@@ -243,10 +243,10 @@ static void wait_append(const struct config *config, bool has_password, struct b
 }
 
 /* The commands are one subshell, so that a shell has read them all before it asks for the password,
- * and does not keep that.  Nothing is imported unless the node lives, and the node does not outlive
- * a failed import. */
+ * and does not keep that.  Nothing is imported or newly marked unless the node lives, and the node
+ * does not outlive a failed import. */
 static void import_append(const struct config *config, struct slice command, const char *file,
-                          bool has_data, struct buffer *out)
+                          bool has_data, bool is_marked, struct buffer *out)
 {
     bool has_password =
         config->requirepass[0] != '\0' || config->user_lines.size > 0 || config->aclfile[0] != '\0';
@@ -268,7 +268,12 @@ static void import_append(const struct config *config, struct slice command, con
     }
     buffer_append_text(out, " --ignore-redis-files yes &\n");
     wait_append(config, has_password, out);
-    buffer_append_text(out, "  kill -0 $! &&");
+    buffer_append_text(out, "  kill -0 $! || {");
+    if (config->appendonly && !is_marked) {
+        own_path_append(config, "rm", MARK_NAME, out);
+        buffer_append_byte(out, ';');
+    }
+    buffer_append_text(out, " exit 1; }\n ");
     client_append(config, out);
     option_append(out, has_data ? "import --replace" : "import", file);
     buffer_append_text(out, " ||\n    { kill $!; wait; exit 1; }\n");
@@ -284,7 +289,11 @@ static void advise(const struct config *config, struct slice command, const char
 {
     buffer_printf(out, "\nTo import it%s, stop that server, keep its clients away, and run:\n\n",
                   has_data ? " again, over any keys of the same names" : "");
-    import_append(config, command, file, has_data, out);
+    import_append(config, command, file, has_data, is_marked, out);
+    if (has_data) {
+        buffer_append_text(out, "\n\nIf it has failed only for data of modules, which then stays "
+                                "behind, add --skip-module-data.");
+    }
     if (other[0] != '\0') {
         buffer_append_text(out, "\n\nIf that server was last run with `appendonly ");
         buffer_append_text(out, config->redis_paths.is_log_off ? "yes" : "no");
@@ -335,7 +344,7 @@ bool redis_files_check(const struct config *config, struct io *io, struct log *l
     } else {
         buffer_printf(error,
                       "the import of %s has not finished, so this node may lack data. Import it "
-                      "again, or delete the file %s in %s",
+                      "again; or, if clients have used the node since, delete the file %s in %s",
                       file, MARK_NAME, config->data_dir);
     }
     advise(config, command, file, other, /* has_data= */ !founds, is_marked, advice);

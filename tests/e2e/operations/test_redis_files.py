@@ -238,6 +238,7 @@ class Beside(harness.TestCase):
             with self.pasted(self.refused("./dump.rdb"), 0) as shell:
                 self.assertNotEqual(shell.wait(harness.WAIT_S), 0, self.output())
             self.assertEqual(redis.command("DBSIZE"), 0)
+            self.assertEqual(list(self.work.rglob("import-unfinished")), [])
         self.imports(self.refused("./dump.rdb"), b"hello")
 
     def test_a_node_that_joins_logs_it(self):
