@@ -190,8 +190,10 @@ int cli_stop_run(struct cli *cli, const struct cli_stop_options *options, const 
         }
         buffer_free(&said);
         said = text;
-        if (answer == ANSWER_YES || answer == ANSWER_NEVER || answer == ANSWER_REFUSED ||
-            !options->waits || client_now_ms() >= end_ms) {
+        /* With a timeout, the caller may be about to add the missing node. */
+        bool is_in_vain = answer == ANSWER_NEVER && options->timeout_ms == 0;
+        if (answer == ANSWER_YES || is_in_vain || answer == ANSWER_REFUSED || !options->waits ||
+            client_now_ms() >= end_ms) {
             buffer_free(&said);
             return answer == ANSWER_YES        ? EXIT_SUCCESS
                    : answer == ANSWER_INDEXING ? EXIT_INDEXING

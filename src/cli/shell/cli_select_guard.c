@@ -114,7 +114,7 @@ static bool is_doomed(struct select_guard *guard, uint64_t database, struct slic
         return false;
     }
     *out_why = cli_text(&probe->link.parser.reply, 0);
-    return slice_begins(*out_why, "ERR ");
+    return slice_begins(*out_why, "ERR ") && !slice_begins(*out_why, "ERR max number");
 }
 
 static bool has_exec_failed(struct select_guard *guard, const struct cli_reply *reply,

@@ -58,6 +58,15 @@ class Stops(Case):
                     self.assert_says(nodes[1], f"safe-to-stop {name} --wait", 1,
                                      f"{remedy}, or accept the outage\n$")
 
+    def test_with_a_timeout_it_waits_for_a_third_node(self) -> None:
+        with cluster.Quick(2, "--partitions", "16", spare=1) as nodes, subprocess.Popen(
+                [harness.MINIDB_CLI, "-p", str(nodes[0].port), "safe-to-stop", "n1", "--wait",
+                 "--timeout", "1m"], stdout=subprocess.PIPE, text=True) as waiting:
+            self.assertTrue(any("add a third" in line for line in waiting.stdout))
+            nodes[2].start()
+            waiting.communicate()
+            self.assertEqual(waiting.returncode, 0)
+
     def test_the_upgrade_of_two_nodes(self) -> None:
         with cluster.Quick(2, "--partitions", "16", "--initial-cluster-version", "0.8") as nodes:
             self.await_safe(nodes[0], "n2")
