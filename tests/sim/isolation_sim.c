@@ -42,8 +42,10 @@ enum {
 enum { KEPT_WITH_CONSUMERS = 10000 }; /* from this seed on */
 
 /* A standard run also has these lives, whose troubles and places are rare among its own. */
-static const uint64_t kept_seeds[] = { 111, 121, 127, 132, 138,  179,  190,  199,  236,  260,
-                                       276, 277, 433, 459, 1333, 1347, 1708, 2278, 10018 };
+static const uint64_t kept_seeds[] = {
+    111, 121, 127, 132, 138,  179,  190,  199,  236,   260,
+    276, 277, 433, 459, 1333, 1347, 1708, 2278, 10018, 124101117
+};
 
 /* ── the heap ────────────────────────────────────────────────────────────────────────────────── */
 
@@ -199,6 +201,7 @@ static void trouble_begin(struct iso *iso)
     if (trouble->kind == ISO_TRANSACTION && trouble->fault == ISO_NO_MAJORITY) {
         iso_culprits_start(iso); /* the fault has to meet their commits */
         iso_run(iso, 5 + iso_draw(iso, 20));
+        iso->interrupted_ns = iso_now_ns(iso);
         iso_fault_set(iso, true);
         return;
     }

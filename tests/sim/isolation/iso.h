@@ -170,8 +170,9 @@ enum { ISO_SCRIPTS = 1 << ISO_EVAL | 1 << ISO_EVALSHA | 1 << ISO_FCALL };
 struct iso_bystander {
     struct iso_conn conn; /* first, so that a turn finds the bystander */
     uint32_t tags[2];
-    uint32_t name;        /* of its two counters, one with each tag */
-    uint64_t counters[2]; /* their values; 0: not written yet */
+    uint32_t name;         /* of its two counters, one with each tag */
+    uint64_t counters[2];  /* their values; 0: not written yet */
+    uint64_t committed_ns; /* when the last batch with a MULTI of these counters ended; 0: none */
     /* The batch that is under way. */
     uint64_t sent_ns;
     uint32_t step_count;
@@ -230,7 +231,8 @@ struct iso {
     char script_sha[41];
 
     uint32_t culprit_node, near_tag, far_tag;
-    uint32_t faulty; /* the set of nodes that have the fault; of a cut link, both ends */
+    uint32_t faulty;         /* the set of nodes that have the fault; of a cut link, both ends */
+    uint64_t interrupted_ns; /* when a lost majority met the culprits' commits; 0: none has */
 
     struct iso_bystander bystanders[ISO_NODES_MAX * ISO_BYSTANDERS_PER_NODE];
     uint32_t bystander_count, names_used;

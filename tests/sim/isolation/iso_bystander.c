@@ -18,6 +18,7 @@ enum {
     PAUSE_MS_MAX = 200,
     FAILOVER_MS = 1500, /* more, for a group whose leader has the fault */
     STALLED_MS = 1500,
+    TELLING_MS = 3, /* from the answer to a transaction until all its groups have logged the end */
     LAST_BATCH_WITHIN_MS = 30000,
 };
 
@@ -284,6 +285,21 @@ static bool has_lost_its_place(const struct iso *iso, const struct iso_bystander
            begins(reply, "-UNKNOWN the answer to the read was lost");
 }
 
+/* Its transaction may have shared a commit with the culprits', which their group has decided.  If
+ * that group loses its majority before another has logged the outcome, the keys there stay locked
+ * (docs/applications/TRANSACTIONS.md).  That costs one batch, since the next takes new counters. */
+static bool may_have_stuck_locks(const struct iso *iso, const struct iso_bystander *bystander)
+{
+    bool meets_fault = false;
+    for (uint32_t i = 0; i < 2; i++) {
+        uint32_t tag = bystander->tags[i];
+        meets_fault |= iso_has(bystander->used, tag) && iso_has(iso->faulty, iso->tags[tag].leader);
+    }
+    return meets_fault && iso->interrupted_ns != 0 && bystander->conn.node == iso->culprit_node &&
+           bystander->committed_ns + TELLING_MS * ISO_MS >= iso->interrupted_ns &&
+           bystander->committed_ns <= iso->interrupted_ns + TELLING_MS * ISO_MS;
+}
+
 /* After an error the values of the counters are unknown, but further errors still count. */
 static void reply_judge(struct iso *iso, struct iso_bystander *bystander, struct slice reply)
 {
@@ -295,7 +311,7 @@ static void reply_judge(struct iso *iso, struct iso_bystander *bystander, struct
     bool follows_error =
         bystander->is_in_doubt &&
         (symptom == ISO_EVICTED || symptom == ISO_WRONG || contains(reply, "-EXECABORT"));
-    if (!follows_error) {
+    if (!follows_error && !(symptom == ISO_UNAVAILABLE && may_have_stuck_locks(iso, bystander))) {
         iso_report(iso, (struct iso_finding){ symptom, bystander->conn.node, bystander },
                    "reply %u is %.*s instead of %.*s", bystander->replies_seen,
                    reply.size < 120 ? (int)reply.size : 120, reply.data,
@@ -332,7 +348,8 @@ static uint64_t patience_ms(const struct iso *iso, const struct iso_bystander *b
 static void batch_end(struct iso *iso, struct iso_bystander *bystander)
 {
     uint64_t waited_ns = iso_now_ns(iso) - bystander->sent_ns;
-    if (waited_ns > patience_ms(iso, bystander) * ISO_MS) {
+    bool was_locked_out = bystander->is_in_doubt && may_have_stuck_locks(iso, bystander);
+    if (waited_ns > patience_ms(iso, bystander) * ISO_MS && !was_locked_out) {
         iso_report(iso, (struct iso_finding){ ISO_SLOW, bystander->conn.node, bystander },
                    "%u of %u replies took %" PRIu64 " ms", bystander->replies_seen,
                    bystander->replies_due, waited_ns / ISO_MS);
@@ -342,7 +359,10 @@ static void batch_end(struct iso *iso, struct iso_bystander *bystander)
     if (bystander->is_in_doubt) { /* a write in doubt may still happen, so it takes new keys */
         bystander->name = iso->names_used++;
         bystander->counters[0] = bystander->counters[1] = 0;
+        bystander->committed_ns = 0;
         bystander->is_in_doubt = false;
+    } else if (iso_has(bystander->steps, ISO_MULTI)) {
+        bystander->committed_ns = iso_now_ns(iso);
     }
     bystander->replies_due = bystander->replies_seen = 0;
     bystander->conn.wake_ns =
