@@ -279,7 +279,7 @@ size_t sim_wire_json_read(struct slice in, struct sim_reply *out, struct buffer 
         return 0;
     }
     size_t size = (size_t)(end - in.data) + 1;
-    json_t *root = json_loadb(in.data, size - 1, 0, NULL);
+    json_t *root = json_loadb(in.data, size - 1, JSON_ALLOW_NUL, NULL);
     if (!json_is_object(root)) {
         json_decref(root);
         return reply_bad(out, in);
