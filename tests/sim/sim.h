@@ -186,8 +186,9 @@ struct sim_machine {
     uint32_t starts_failed; /* in a row */
     bool lost_power;        /* since its last start */
     uint32_t bad_memory; /* a set: the partitions whose memory was harmed and may not be mended */
-    bool is_meta_bad;    /* one of its meta files, since its last start */
-    uint32_t damages;    /* done to its files */
+    uint32_t bad_snapshots; /* a set: the partitions of the snapshots harmed under its node */
+    bool is_meta_bad;       /* one of its meta files, since its last start */
+    uint32_t damages;       /* done to its files */
     struct sim_node *shelf; /* where an earlier state of its disk lies; NULL: none */
     bool went_back;         /* its disk became that, and the others have not let it in yet */
     uint64_t turns_seen, turns_since_ns;

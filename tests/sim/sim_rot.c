@@ -9,10 +9,14 @@
  * of the two meta files at most.
  *
  * Under a node that runs on anything may go bad, and on all machines at once: the scrub mends it.
+ * The exception is a value that has left memory, whose snapshot is its node's only copy.  So with
+ * values on disk, one replica of each partition in the core keeps its snapshots.
  */
 #include "sim.h"
 
 #include "node/check.h"
+#include "sim_probe.h"
+#include "storage/snapshot/snapshot_format.h"
 #include "storage/wal/aof_format.h"
 
 #include <stdio.h>
@@ -194,6 +198,39 @@ static void harm(struct sim_machine *machine, const char *name)
     buffer_free(&file);
 }
 
+/* True if the machine is a voter of the partition that the rest of the core can reach. */
+static bool can_supply(const struct sim_machine *machine, uint32_t partition)
+{
+    struct probe probe;
+    if ((machine->sim->core >> machine->number & 1) == 0 || !machine->is_serving ||
+        !probe_group(machine, partition, &probe) || probe.raft == NULL || probe.is_vacated) {
+        return false;
+    }
+    const struct raft_config *config = probe_config(&probe);
+    return config != NULL && raft_config_is_voter(config, probe_number(machine));
+}
+
+/* Returns false for a snapshot that may hold the core's last good copy of a value.  Any other
+ * snapshot counts as bad from here on. */
+static bool may_harm(struct sim_machine *machine, const char *name)
+{
+    struct sim *sim = machine->sim;
+    struct snapshot_file file;
+    bool is_temporary = false;
+    if (!sim->tiering.is_on || !snapshot_name_parse(name, &file, &is_temporary)) {
+        return true;
+    }
+    for (uint32_t i = 0; i < sim->count; i++) {
+        const struct sim_machine *other = &sim->machines[i];
+        if (other != machine && (other->bad_snapshots >> file.group & 1) == 0 &&
+            can_supply(other, file.group)) {
+            machine->bad_snapshots |= 1u << file.group;
+            return true;
+        }
+    }
+    return false;
+}
+
 void sim_rot_running(struct sim_machine *machine)
 {
     static const char *const kinds[] = { "aof-0", "snap-", "snap-", "meta-" };
@@ -203,7 +240,7 @@ void sim_rot_running(struct sim_machine *machine)
     for (uint64_t left = 1 + prng_below(&sim->prng, RUNNING_HARMS_MAX); left > 0; left--) {
         const char *name =
             file_of_kind(sim, &names, kinds[prng_below(&sim->prng, ARRAY_COUNT(kinds))]);
-        if (name != NULL) {
+        if (name != NULL && may_harm(machine, name)) {
             harm(machine, name);
         }
     }
