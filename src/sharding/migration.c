@@ -296,7 +296,8 @@ static void second(const struct migration *migration, struct migration_step *ste
 
 /* ── nodes without room ──────────────────────────────────────────────────────────────────────── */
 
-/* Returns the voter that is to go and had best stay, or NULL.  A wiped disk never stays. */
+/* Returns the voter that is to go and had best stay, or NULL.  A wiped disk or a forgotten node
+ * never stays: it would count toward the size of a majority, and never be part of one. */
 static struct migration_node *stand_in(struct migration *migration)
 {
     struct migration_node *best = NULL;
@@ -304,11 +305,11 @@ static struct migration_node *stand_in(struct migration *migration)
     for (uint32_t i = 0; i < migration->count; i++) {
         struct migration_node *node = &migration->nodes[i];
         uint32_t rank = 1u + 2u * node->is_alive + !node->is_leaving;
-        bool has_successor = false;
+        bool is_gone = node->is_forgotten;
         for (uint32_t other = 0; other < migration->count; other++) {
-            has_successor |= other != i && migration->nodes[other].node == node->node;
+            is_gone |= other != i && migration->nodes[other].node == node->node;
         }
-        if (node->votes && !node->should_vote && !has_successor && rank > best_rank) {
+        if (node->votes && !node->should_vote && !is_gone && rank > best_rank) {
             best = node;
             best_rank = rank;
         }

@@ -17,7 +17,8 @@
  *   - One voter becomes two only with a node that `may_be_second`, since both are then needed.
  *   - A node is never added that does not answer: it would use up the budget and gain nothing.
  *   - A node is added only when it has said that it has room.  If it has none, a voter that was to
- *     go stays in its place, and the rest of the move goes ahead (migration_narrow).
+ *     go stays in its place, unless it is gone for good, and the rest of the move goes ahead
+ *     (migration_narrow).
  *   - Learners on their way to one node hold at most MIGRATION_NODE_BYTES of groups together, or
  *     there is only one; those of one leader at most MIGRATION_LEADER_BYTES, or there is only one.
  *     The list of members is moved with a budget of its own (control/moves/rebalance.c).
@@ -46,6 +47,8 @@ struct migration_node {
     bool lacks_room, may_lack_room;
     /* The node is to leave the cluster, and not only this group. */
     bool is_leaving;
+    /* The node is no member of the cluster any more, so it never answers again. */
+    bool is_forgotten;
     /* The node may vote although the group then cannot do without it. */
     bool may_be_second;
 };

@@ -270,6 +270,7 @@ static bool room_consider(const struct cluster *cluster, const struct replica *r
         node->lacks_room = verdict == INTAKE_REFUSED;
         node->may_lack_room = verdict == INTAKE_OPEN;
         node->is_leaving = member == NULL || member->state != MEMBER_ACTIVE;
+        node->is_forgotten = member == NULL;
     }
     return migration_narrow(migration);
 }

@@ -116,6 +116,23 @@ TEST(forget_is_never_refused_and_a_new_node_takes_what_is_missing)
     ends_well(&sized);
 }
 
+/* Three voters outlast a death.  Four do not, if one of them is forgotten. */
+TEST(a_forgotten_node_loses_its_votes_although_nobody_has_room_for_its_groups)
+{
+    static const char *const four_copies[] = { "partitions",         "32", "groups", "32",
+                                               "replication-factor", "4",  NULL };
+    struct sized sized = filled(5, 85, four_copies);
+    many_crash(sized.many, 4, /* power_loss= */ true);
+    write_for(&sized, 5000);
+    CHECK(begins(sized_ask(&sized, "CLUSTER FORGET node5"), "+OK"));
+    write_for(&sized, 5000);
+    CHECK(groups_short_of(&sized, 4) > 0);
+    CHECK_EQ(moves_on(sized.many->machines[1]).replicas_without_room, groups_short_of(&sized, 4));
+    many_crash(sized.many, 3, /* power_loss= */ true);
+    many_wait(sized.many, 5000);
+    ends_well(&sized);
+}
+
 TEST(a_large_cluster_waits_for_room_too)
 {
     struct sized sized = sized_new(5, 18, LIMIT / 4, split);

@@ -430,8 +430,8 @@ TEST(every_phase_has_a_name)
     }
 }
 
-/* A letter a node.  Voters: s stays, g goes, l leaves the cluster, d is dead.  Newcomers: n has
- * room, f has none.  Returns the letters of the future voters. */
+/* A letter a node.  Voters: s stays, g goes, l leaves the cluster, d is dead, x is forgotten.
+ * Newcomers: n has room, f has none.  Returns the letters of the future voters. */
 static const char *narrowed(const char *letters, char out[MIGRATION_NODES_MAX])
 {
     struct migration migration = { .leader = 1 };
@@ -443,8 +443,9 @@ static const char *narrowed(const char *letters, char out[MIGRATION_NODES_MAX])
             .votes = !is_new,
             .should_hold = is_new || *at == 's',
             .should_vote = is_new || *at == 's',
-            .is_alive = *at != 'd',
-            .is_leaving = *at == 'l' || *at == 'd',
+            .is_alive = strchr("dx", *at) == NULL,
+            .is_leaving = strchr("ldx", *at) != NULL,
+            .is_forgotten = *at == 'x',
             .lacks_room = *at == 'f',
         };
     }
@@ -461,9 +462,10 @@ static const char *narrowed(const char *letters, char out[MIGRATION_NODES_MAX])
 TEST(the_most_useful_voter_stays_for_a_node_without_room)
 {
     static const char *const cases[][2] = {
-        { "ssgn", "ssn" },  { "ssdf", "ssd" },  { "sdgnf", "sgn" },  { "slgnf", "sgn" },
-        { "sdlnf", "sln" }, { "sdgff", "sdg" }, { "ssf", "ss" },     { "snf", "s" },
-        { "gnnf", "gnn" },  { "gnff", "g" },    { "sssnf", "sssn" },
+        { "ssgn", "ssn" },   { "ssdf", "ssd" },  { "sdgnf", "sgn" },  { "slgnf", "sgn" },
+        { "sdlnf", "sln" },  { "sdgff", "sdg" }, { "ssf", "ss" },     { "snf", "s" },
+        { "gnnf", "gnn" },   { "gnff", "g" },    { "sssnf", "sssn" }, { "sssxf", "sss" },
+        { "ssxdff", "ssd" },
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         char voters[MIGRATION_NODES_MAX];
