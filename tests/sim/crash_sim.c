@@ -23,6 +23,7 @@
  * SIM_LOG=1 in the environment prints the node's log.
  */
 #include "base/assert.h"
+#include "base/compare.h"
 #include "base/mem.h"
 #include "base/text.h"
 #include "config/config.h"
@@ -45,6 +46,7 @@ enum {
     CRASHES = 4,
     SNAPSHOTS_MAX = 64, /* two generations of 16 partitions, and some */
     PORT = 7001,
+    SWITCHES_MAX = 5,      /* between accepting and refusing, that the checker tries */
     NOTED_MAX = 4096,      /* moments of a life */
     NOTED_AFTER_MS = 4500, /* the log must know by then what it had come to */
 };
@@ -68,8 +70,9 @@ struct op {
     enum op_state state;
     uint32_t keys[4];
     uint32_t keys_count;
-    uint64_t unique; /* makes its value unlike any other */
-    uint32_t size;   /* of the value */
+    uint64_t unique;      /* makes its value unlike any other */
+    uint32_t size;        /* of the value */
+    uint32_t resumptions; /* of the node, when this was sent */
 };
 
 struct value {
@@ -114,8 +117,9 @@ struct run {
     bool may_lose;       /* power loss under a relaxed policy happened */
     bool next_is_a_loss; /* a crash is planned, and it is a power loss */
     bool has_node;
-    /* The node refuses writes for its disk; and since the last crash, it has ceased to do so. */
-    bool is_refusing, has_resumed;
+    /* The node refuses writes for its disk, and has ceased to do that so many times. */
+    bool is_refusing;
+    uint32_t resumptions;
     struct moment moments[NOTED_MAX]; /* of the last life, one in ten milliseconds at most */
     uint32_t moments_count;
     const char *failure;
@@ -309,6 +313,7 @@ static void op_draw(struct run *run, struct op *op)
         .kind = (enum op_kind)prng_below(prng, OP_KINDS),
         .unique = ++run->unique,
         .keys_count = 1,
+        .resumptions = run->resumptions,
         .size = (uint32_t)prng_below(prng, prng_chance(prng, 1, 50) ? 20000 : 200),
     };
     if (op->kind == OP_MSET || op->kind == OP_DEL) {
@@ -487,7 +492,7 @@ static void refusal_note(struct run *run)
 {
     const struct shard *shard = &run->node->shard;
     bool is_refusing = aof_is_full(shard->aof) || tier_refuses_writes(shard->tier);
-    run->has_resumed |= run->is_refusing && !is_refusing;
+    run->resumptions += run->is_refusing && !is_refusing;
     run->is_refusing = is_refusing;
 }
 
@@ -581,23 +586,41 @@ static bool model_equal(const struct model *a, const struct model *b)
     return true;
 }
 
-/* While the disk is full writes are refused, but for those that delete.  Of the last ones nobody
- * has heard: those from the n-th up to `end` may have been refused so. */
-static bool refusals_explain(const struct client *client, uint32_t n, uint32_t end,
-                             const struct model *actual)
+/* While the disk fails writes are refused, but for those that delete.  Of the last ones nobody has
+ * heard.  Returns whether those from the n-th on lead from `start` to `actual`, if the node
+ * switches between accepting and refusing at most so many times. */
+static bool refusals_explain(const struct client *client, uint32_t n, const struct model *start,
+                             bool is_refusing, uint32_t switches, const struct model *actual)
 {
     struct model model = { 0 };
     struct buffer reply = { 0 };
     bool found = false;
-    model_copy(&model, &client->model);
+    model_copy(&model, start);
     for (; n < client->sent && !found; n++) {
-        if (n >= end || client->ops[n].kind == OP_DEL) {
+        if (!is_refusing || client->ops[n].kind == OP_DEL) {
             model_apply(&model, &client->ops[n], &reply);
             found = model_equal(&model, actual);
         }
+        found = found || (switches > 0 && refusals_explain(client, n + 1, &model, !is_refusing,
+                                                           switches - 1, actual));
     }
     model_free(&model);
     buffer_free(&reply);
+    return found;
+}
+
+/* The same for all unanswered writes, from the client's model.  Deletions can end a refusal and the
+ * next writes bring it back, so each resumption seen meanwhile allows two more switches. */
+static bool unanswered_explain(const struct run *run, const struct client *client,
+                               const struct model *actual)
+{
+    uint32_t n = client->answered;
+    uint64_t most = min_u64(1 + 2 * (run->resumptions - client->ops[n].resumptions), SWITCHES_MAX);
+    bool found = false;
+    for (uint32_t switches = 1; switches <= most && !found; switches++) {
+        found = refusals_explain(client, n, &client->model, false, switches, actual) ||
+                refusals_explain(client, n, &client->model, true, switches - 1, actual);
+    }
     return found;
 }
 
@@ -611,9 +634,8 @@ static void check_client(struct run *run, struct client *client)
     bool found = false;
     for (uint32_t n = 0; n <= client->sent && !found; n++) {
         found = n >= least && model_equal(&client->model, &actual);
-        for (uint32_t end = run->has_resumed ? n + 1 : client->sent;
-             n >= client->answered && end <= client->sent && !found; end++) {
-            found = refusals_explain(client, n, end, &actual);
+        if (!found && n == client->answered && n < client->sent) {
+            found = unanswered_explain(run, client, &actual);
         }
         if (n < client->sent && client->ops[n].state != OP_REFUSED) {
             model_apply(&client->model, &client->ops[n], &reply);
@@ -685,7 +707,7 @@ static void crash_once(struct run *run)
 {
     bool power_loss = prng_chance(&run->prng, 1, 2);
     uint64_t load_ms = 20 + prng_below(&run->prng, 3000);
-    run->is_refusing = run->has_resumed = false;
+    run->is_refusing = false;
     clients_connect(run);
     if (prng_chance(&run->prng, 2, 3)) {
         plan_crash(run, 1 + prng_below(&run->prng, 3000), power_loss);
