@@ -71,7 +71,8 @@ static void warn_of_eviction(const struct node *node)
     if (node->config->maxmemory_policy != MAXMEMORY_NOEVICTION && limit != 0 && data > limit) {
         log_event(node->log, LOG_WARN, "cache_over_limit", LOG_U64("data_bytes", data),
                   LOG_U64(node->config->max_data != 0 ? "max_data" : "maxmemory", limit),
-                  LOG_STR("meaning", "the excess is going to be evicted, on all replicas. If this "
+                  LOG_STR("meaning", "the excess is going to be evicted on all replicas, if most "
+                                     "members' policies allow that. If this "
                                      "node had max-data or a higher limit before, set that again"));
     }
 }

@@ -252,10 +252,11 @@ static void import_append(const struct config *config, struct slice command, con
         config->requirepass[0] != '\0' || config->user_lines.size > 0 || config->aclfile[0] != '\0';
     buffer_append_text(out, "  (\n ");
     if (has_password) {
-        buffer_append_text(out, " [ -n \"$MINIDB_PASSWORD$MINIDB_PASSWORD_FILE\" ] ||\n"
-                                "    { printf 'Password: '; stty -echo; "
-                                "IFS= read -r MINIDB_PASSWORD; stty echo; echo; }\n"
-                                "  export MINIDB_PASSWORD\n ");
+        buffer_append_text(out,
+                           " [ -n \"$MINIDB_PASSWORD$MINIDB_PASSWORD_FILE\" ] ||\n"
+                           "    { trap 'stty echo; exit 1' INT; printf 'Password: '; stty -echo\n"
+                           "      IFS= read -r MINIDB_PASSWORD; stty echo; echo; trap - INT; }\n"
+                           "  export MINIDB_PASSWORD\n ");
     }
     if (config->appendonly) {
         own_path_append(config, "mkdir -p -m 700", "", out);

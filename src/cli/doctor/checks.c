@@ -77,7 +77,8 @@ static void files_lost(struct checker *checker, const struct doctor_node *node)
     if (reason != NULL && reason[0] != '\0') {
         FIND(SAY("The node has lost files, and refuses writes: %s.", reason),
              .advice = "Do not restart it. Run `minidb-cli backup DIR`. Then put its directory "
-                       "back, make a deleted one again, or remove that cause.");
+                       "back, make a deleted one again, or remove that cause, and wait until it "
+                       "has saved its data.");
     }
 }
 
@@ -833,7 +834,7 @@ const struct doctor_check doctor_checks[] = {
     { "seed", OF_MEMBER, seed, "docs/start/PRODUCTION.md#start-them",
       "Without its disk the node cannot rejoin, and may found a second cluster." },
     { "clocks", OF_CLUSTER, clocks, "docs/operations/MONITORING.md#the-clock",
-      "Keys and locks expire early or late when the leader changes." },
+      "Once most clocks are wrong, keys and locks expire early or late." },
     { "leases", OF_MEMBER, leases, "docs/start/PRODUCTION.md#leases",
       "A machine that was paused or migrated can answer stale reads." },
     { "durability", OF_NODE, durability, "docs/operations/DISK.md",

@@ -20,7 +20,7 @@ const char error_unsaved[] =
     "MISCONF snapshots fail, so new values cannot leave memory: writes are refused until one "
     "succeeds; see the log (nothing was written)";
 const char error_files_unsaved[] =
-    "MISCONF files of the data directory are lost, and cannot be saved again: writes are refused "
+    "MISCONF files of the data directory are lost, and not saved again yet: writes are refused "
     "until they are; see the log (nothing was written)";
 const char error_files_displaced[] =
     "MISCONF the data directory is gone, or is not this node's: writes are refused until it is "

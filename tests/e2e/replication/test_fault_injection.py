@@ -4,6 +4,8 @@ what clients were answered is true all the same.
 
 The plan itself: tests/unit/chaos.  Bytes on connections and disks: tests/unit/io/io_chaos_test.c.
 """
+import re
+
 import e2e_path  # noqa: F401
 import cluster
 import harness
@@ -133,9 +135,11 @@ class Faults(harness.TestCase):
         first, second, _ = self.nodes
         before = int(second.command("TIME")[0])
         self.fault(second, "CLOCK", -3600000)
-        self.assertLess(int(second.command("TIME")[0]), before - 3000)
+        machine_us = re.search(r"server_time_usec:(\d+)", second.command("INFO", "server"))[1]
+        self.assertLess(int(machine_us) // 1000000, before - 3000)
+        self.assertGreaterEqual(int(second.command("TIME")[0]), before)     # It is overruled.
         self.assertEqual(first.command("SET", "short", "x", "EX", 5000), "OK")
-        self.assertTrue(1 < first.command("TTL", "short") <= 5000 + 3600)
+        self.assertTrue(1 < first.command("TTL", "short") <= 5000)
 
     def test_a_bit_flips_in_memory(self):
         first = self.nodes[0]
