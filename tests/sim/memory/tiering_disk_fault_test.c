@@ -216,7 +216,11 @@ static void check_space_comes_back(const struct several *nodes, uint32_t first)
 {
     struct machine *machine = nodes->leader;
     uint32_t end = write_until_refused(machine, first, 4800);
-    CHECK(values_on(machine).unsaved_bytes <= 2 * (uint64_t)SMALL_ROOM);
+    /* A node whose log is full first hands over, and follows to the end of its segment. */
+    const struct shard *shard = &machine->minidb->shard;
+    bool follows = aof_is_full(shard->aof) && shard->consensus->leaders_count == 0;
+    CHECK(values_on(machine).unsaved_bytes <=
+          2 * (uint64_t)SMALL_ROOM + (follows ? machine->config.aof_segment_size : 0));
     CHECK(items_are(machine, 0, end, 0, "STRONG"));
     /* Values that cannot be saved fill the room now.  What is left may be less than one pipeline
      * reads, and then the loop has to wait for the disk. */

@@ -548,12 +548,13 @@ TEST(an_earlier_cluster_version_logs_nothing_new)
 }
 
 /* Some client's requests fail all the time.  The first two jobs show the node how slow commits
- * are, and only their records may stay. */
+ * are, and only they may go back.  A commit takes one to three syncs.  With these, three fit into
+ * the grace period and two more, which is what the node allows after two commits of one sync. */
 TEST(slow_commits_are_not_taken_for_a_cut)
 {
     struct several nodes = several_with(1, 3, queues);
     struct sim_client *failing = client_at(nodes.first);
-    sim_world_options(nodes.world)->sync_ns = 2 * SECOND / 5;
+    sim_world_options(nodes.world)->sync_ns = (REDELIVER_GRACE_MS - 20) * (SECOND / 1000);
     send_text(nodes.first, "RPUSH {k}q a b c d\r\n");
     for (uint32_t round = 0; round < 4; round++) {
         send_text(nodes.first, "LPOP {k}q\r\n");
@@ -565,7 +566,7 @@ TEST(slow_commits_are_not_taken_for_a_cut)
         }
     }
     CHECK(server_stats(nodes.first->minidb->server)->given_up > 100);
-    CHECK(!holds(&nodes, nodes.leader, "{k}q") && records_on(nodes.leader) <= 2);
+    CHECK(nodes.leader->minidb->dispatch.redelivery.returned + records_on(nodes.leader) <= 2);
     sim_client_close(failing);
     several_free(&nodes);
 }
