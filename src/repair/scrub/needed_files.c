@@ -312,8 +312,13 @@ static bool is_fresh(const struct needed_files *needed, uint32_t i)
     if (file->is_open) {
         return item->is_held;
     }
-    return known_version(needed, file) == 0 &&
-           (file->file.kind != FILE_CHECK_META || judge_meta(file, item) == NULL);
+    if (file->file.kind != FILE_CHECK_META) {
+        return known_version(needed, file) == 0;
+    }
+    /* Beside a second meta file, the node may have written over one of a backup. */
+    static_assert(DATA_DIR_COPIES == 2, "the meta files are the first two of a selection");
+    return known_version(needed, file) == 0 && file->file.generation != 0 &&
+           judge_meta(file, item) == NULL && needed->items[1 - i].size == -ENOENT;
 }
 
 bool needed_files_are_found(const struct needed_files *needed)
