@@ -243,10 +243,10 @@ static void wait_append(const struct config *config, bool has_password, struct b
 }
 
 /* The commands are one subshell, so that a shell has read them all before it asks for the password,
- * and does not keep that.  Nothing is imported or newly marked unless the node lives, and the node
- * does not outlive a failed import. */
+ * and does not keep that.  Nothing is imported unless the node lives, and the node does not outlive
+ * a failed import.  A directory without a log needs no mark, since it still counts as new. */
 static void import_append(const struct config *config, struct slice command, const char *file,
-                          bool has_data, bool is_marked, struct buffer *out)
+                          bool has_data, struct buffer *out)
 {
     bool has_password =
         config->requirepass[0] != '\0' || config->user_lines.size > 0 || config->aclfile[0] != '\0';
@@ -270,7 +270,9 @@ static void import_append(const struct config *config, struct slice command, con
     buffer_append_text(out, " --ignore-redis-files yes &\n");
     wait_append(config, has_password, out);
     buffer_append_text(out, "  kill -0 $! || {");
-    if (config->appendonly && !is_marked) {
+    if (config->appendonly) {
+        own_path_append(config, "ls", "aof-", out);
+        buffer_append_text(out, "* >/dev/null 2>&1 ||");
         own_path_append(config, "rm", MARK_NAME, out);
         buffer_append_byte(out, ';');
     }
@@ -290,7 +292,7 @@ static void advise(const struct config *config, struct slice command, const char
 {
     buffer_printf(out, "\nTo import it%s, stop that server, keep its clients away, and run:\n\n",
                   has_data ? " again, over any keys of the same names" : "");
-    import_append(config, command, file, has_data, is_marked, out);
+    import_append(config, command, file, has_data, out);
     if (has_data) {
         buffer_append_text(out, "\n\nIf it has failed only for data of modules, which then stays "
                                 "behind, add --skip-module-data.");
