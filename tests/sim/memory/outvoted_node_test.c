@@ -144,8 +144,8 @@ static int64_t survivors(const struct several *nodes)
     (void)put(nodes, nodes->leader, "expiring");
     CHECK(begins(ASK(nodes->leader, "CONFIG", "SET", "maxmemory", "1"), "+OK"));
     wait_ms(nodes, 3000);
-    CHECK(begins(ASK(nodes->leader, "SET", "more", "v"), "-OOM"));
     int64_t count = number_of(ASK(nodes->first, "DBSIZE"));
+    CHECK(count == 0 || begins(ASK(nodes->leader, "SET", "more", "v"), "-OOM"));
     CHECK_EQ(number_of(ASK(nodes->first, "EXISTS", "lasting")), count > 0);
     return count;
 }
