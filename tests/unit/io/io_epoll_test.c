@@ -478,10 +478,12 @@ TEST(descriptors_run_out)
     for (int i = 0; i < 3; i++) {
         CHECK(raw[i] >= 0 && connect(raw[i], (const struct sockaddr *)&to, sizeof(to)) == 0);
     }
+    uint64_t begin_ns = io_clock_ns(io);
     struct io_event event = event_expect(io, IO_EVENT_ACCEPT);
     CHECK_EQ(event.result, -EMFILE);
     CHECK(event.owner == &owner);
-    CHECK(nothing_comes(io)); /* rests, does not spin */
+    /* The listener rests for 100 ms and does not spin.  On a busy machine the rest may be over. */
+    CHECK(nothing_comes(io) || io_clock_ns(io) - begin_ns >= NS_PER_S / 10);
     CHECK_EQ(setrlimit(RLIMIT_NOFILE, &before), 0);
     for (int i = 0; i < 3; i++) {
         do { /* a slow machine may see the error once more */
