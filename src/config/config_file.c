@@ -12,7 +12,8 @@
  * effect without it (config_redis.h).
  *
  * Included files are never written.  If they give a secret its current value, the main file keeps
- * no line for it, because that line would bring the secret back after its next change.
+ * no line for it, because that line would bring the secret back after its next change.  A main file
+ * that gets a secret is closed to all but its owner and its group.
  */
 #include "config/config.h"
 
@@ -694,8 +695,25 @@ static int directory_sync(const char *path)
     return error;
 }
 
-/* A new file beside the old one takes its place in one step; mode and owner stay. */
-static int file_replace(const char *path, struct slice text)
+/* Gives a new file the owner, group and mode of the old one, as far as this process may.  Nobody
+ * but this process gains a right by that.  < 0: -errno. */
+static int rights_inherit(int fd, const struct stat *old, bool has_secret)
+{
+    mode_t mode = old->st_mode & (has_secret ? 07770 : 07777);
+    /* Only root can give a file away, but an owner can give it to any group that it is in. */
+    if (fchown(fd, old->st_uid, old->st_gid) != 0 && fchown(fd, (uid_t)-1, old->st_gid) != 0) {
+        if (errno != EPERM) {
+            return -errno;
+        }
+        /* The file has another group now, which gets no more than everybody. */
+        mode &= ~(mode_t)S_IRWXG | (mode & S_IRWXO) << 3;
+    }
+    return fchmod(fd, mode) == 0 ? 0 : -errno;
+}
+
+/* A new file beside the old one takes its place in one step.  It is created for its owner alone,
+ * and has its final rights before it gets the text. */
+static int file_replace(const char *path, struct slice text, bool has_secret)
 {
     char temporary[PATH_MAX];
     if (snprintf(temporary, sizeof(temporary), "%s.XXXXXX", path) >= (int)sizeof(temporary)) {
@@ -709,17 +727,16 @@ static int file_replace(const char *path, struct slice text)
     if (fd < 0) {
         return -errno;
     }
-    /* The owner can be kept only by root; anybody else is the owner already, or may not be. */
-    bool kept = fchown(fd, old.st_uid, old.st_gid) == 0 || errno == EPERM;
-    kept = kept && fchmod(fd, old.st_mode & 07777) == 0;
-    int error = kept ? file_fill(fd, text) : -errno;
+    int error = rights_inherit(fd, &old, has_secret);
+    if (error == 0) {
+        error = file_fill(fd, text);
+    } else {
+        (void)close(fd);
+    }
     if (error == 0 && rename(temporary, path) != 0) {
         error = -errno;
     }
     if (error != 0) {
-        if (!kept) {
-            (void)close(fd);
-        }
         (void)unlink(temporary);
         return error;
     }
@@ -729,7 +746,22 @@ static int file_replace(const char *path, struct slice text)
 int config_text_replace(const char *path, struct slice text)
 {
     char whole[PATH_MAX];
-    return realpath(path, whole) != NULL ? file_replace(whole, text) : -errno;
+    return realpath(path, whole) != NULL ? file_replace(whole, text, /* has_secret= */ true)
+                                         : -errno;
+}
+
+/* Returns true if the main file gets a secret that CONFIG SET has set. */
+static bool writes_secret(const struct config *config,
+                          const enum place places[CONFIG_OPTIONS_COUNT])
+{
+    CLEANUP(buffer_free) struct buffer secrets = { 0 };
+    for (uint32_t id = 0; id < CONFIG_OPTIONS_COUNT; id++) {
+        if (config_option_at(id)->kind == CONFIG_PASSWORD && config->source[id] == SOURCE_RUNTIME &&
+            places[id] != PLACE_INCLUDE) {
+            config_value_text(config, id, &secrets);
+        }
+    }
+    return secrets.size > 0;
 }
 
 int config_rewrite(struct config *config, struct buffer *error)
@@ -746,7 +778,9 @@ int config_rewrite(struct config *config, struct buffer *error)
         places_find(config, buffer_slice(&before), places);
         text_renew(config, buffer_slice(&before), /* depth= */ 0, places, &after);
         bool same = slice_equal(buffer_slice(&before), buffer_slice(&after));
-        result = same ? 0 : file_replace(config->file, buffer_slice(&after));
+        result =
+            same ? 0
+                 : file_replace(config->file, buffer_slice(&after), writes_secret(config, places));
     }
     if (result == 0) {
         overrides_renew(config, buffer_slice(&after));

@@ -580,7 +580,8 @@ static void rewrite(const char *text, const char *sets, const char *expected)
     CHECK_EQ(config_rewrite(&config, &error), 0);
     check_file(path, expected);
     struct stat after;
-    CHECK(stat(path, &after) == 0 && (after.st_mode & 0777) == 0604);
+    bool gets_secret = strstr(sets, "requirepass") != NULL;
+    CHECK(stat(path, &after) == 0 && (after.st_mode & 0777) == (gets_secret ? 0600 : 0604));
     /* What was written reads back as what is in force, and rewriting again changes nothing. */
     struct config again;
     CHECK_EQ(load(&again, &error, ENV("MINIDB_REQUIREPASS=secret"), ARGS(path, "--timeout", "9")),
