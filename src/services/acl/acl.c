@@ -120,8 +120,8 @@ bool acl_shows_all_keys(const struct acl *acl, const struct conn_info *info)
     return !info->login.is_checked || acl_may_read_all(acl_user_of(acl, info));
 }
 
-static bool may_send(const struct acl *acl, const struct acl_user *user, const char *name,
-                     struct slice argument)
+bool acl_may_send(const struct acl *acl, const struct acl_user *user, const char *name,
+                  struct slice argument)
 {
     struct slice argv[] = { slice_from(name), argument };
     struct call call = { .command = command_resolve(2, argv), .argc = 2, .argv = argv };
@@ -132,7 +132,7 @@ static bool may_send(const struct acl *acl, const struct acl_user *user, const c
 bool acl_may_name_library(const struct acl *acl, const struct conn_info *info)
 {
     return !info->login.is_checked ||
-           may_send(acl, acl_user_of(acl, info), "client", slice_from("setinfo"));
+           acl_may_send(acl, acl_user_of(acl, info), "client", slice_from("setinfo"));
 }
 
 /* Returns true if `user` would be allowed to start all of the connection's subscriptions.  A BCAST
@@ -152,13 +152,13 @@ static bool may_keep_listening(const struct acl *acl, const struct acl_user *bef
     for (enum topic_kind kind = 0; kind < ARRAY_COUNT(commands); kind++) {
         for (const struct subscription *at = NULL;
              commands[kind] != NULL && (at = subscriber_next(subscriber, kind, at));) {
-            if (!may_send(acl, user, commands[kind], topic_name(at->topic))) {
+            if (!acl_may_send(acl, user, commands[kind], topic_name(at->topic))) {
                 return false;
             }
         }
     }
     return subscriber->counts[TOPIC_TRACKING] == 0 ||
-           (may_send(acl, user, "client", slice_from("tracking")) &&
+           (acl_may_send(acl, user, "client", slice_from("tracking")) &&
             (subscriber->counts[TOPIC_PREFIX] == 0 || acl_reads_as_much(user, before)));
 }
 
@@ -182,7 +182,7 @@ void acl_adopt(struct host *host, struct acl_users *users)
         become(acl, info, user != NULL ? user : default_user);
         const char *stream = info->stream_command;
         if (user == NULL || !may_keep_listening(acl, was, user, info->subscriber) ||
-            (stream != NULL && !may_send(acl, user, stream, slice_from("")))) {
+            (stream != NULL && !acl_may_send(acl, user, stream, slice_from("")))) {
             /* This keeps requests that the client has already sent from running. */
             info->login.authenticated = false;
             if (info->waiter != NULL || stream != NULL) {
@@ -207,7 +207,7 @@ void acl_follow_databases(struct host *host)
         next = server_next_conn(host->server, conn);
         const struct conn_info *info = conn_info(conn);
         if (info->stream_command != NULL &&
-            !may_send(acl, acl_user_of(acl, info), info->stream_command, slice_from(""))) {
+            !acl_may_send(acl, acl_user_of(acl, info), info->stream_command, slice_from(""))) {
             conn_kill(conn);
         }
     }

@@ -74,5 +74,8 @@ bool acl_shows_key(const struct acl *acl, const struct conn_info *info, struct s
  * no database prefix. */
 bool acl_shows_name(const struct acl *acl, const struct conn_info *info, struct slice name);
 bool acl_shows_all_keys(const struct acl *acl, const struct conn_info *info);
+/* Returns true if `user` may send the command `name` with this first argument or subcommand. */
+bool acl_may_send(const struct acl *acl, const struct acl_user *user, const char *name,
+                  struct slice argument);
 /* Returns true if the connection's user may send CLIENT SETINFO. */
 bool acl_may_name_library(const struct acl *acl, const struct conn_info *info);

@@ -14,6 +14,7 @@
 #include "services/acl/acl.h"
 #include "services/admin/admin.h"
 #include "services/catalog/script_catalog.h"
+#include "services/common/secret_arguments.h"
 
 enum { CONFIG_NONE = UINT32_MAX };
 
@@ -37,6 +38,18 @@ static bool is_writable_replica(const struct command_ctx *ctx, const char *optio
     enum port_kind kind = conn_port_kind(ctx->conn);
     return (kind == PORT_SLOTS || kind == PORT_REPLICA) &&
            (strcmp(option, "replica-read-only") == 0 || strcmp(option, "slave-read-only") == 0);
+}
+
+/* Returns true if whoever has asked may read secret options.  That takes the right to change them,
+ * since a user who reads the password of `default` has all of that user's rights. */
+static bool shows_secrets(const struct command_ctx *ctx)
+{
+    const struct acl *acl = ctx->host->acl;
+    const struct acl_user *user = ctx->caller != NULL
+                                      ? acl_users_find(&acl->users, ctx->caller->user)
+                                  : ctx->conn != NULL ? acl_user_of(acl, conn_info(ctx->conn))
+                                                      : NULL;
+    return user != NULL && acl_may_send(acl, user, "config", slice_from("set"));
 }
 
 /* CONFIG GET [CLUSTER] pattern [pattern ...] */
@@ -63,7 +76,7 @@ void config_get_command(struct command_ctx *ctx)
             buffer_append_text(&value, "no");
         } else if (strcmp(name, "databases") == 0) {
             buffer_printf(&value, "%u", host->keyspace->databases);
-        } else {
+        } else if (!secret_is_option(slice_from(name)) || shows_secrets(ctx)) {
             host->options.get(host->options.config, match.option, &value);
         }
         /* A name that was given in full comes back as it was written (Redis). */
