@@ -116,7 +116,10 @@ uint32_t config_sync_settings_databases(struct slice text);
 [[nodiscard]] bool config_sync_users(struct config_sync *config_sync, struct slice theirs,
                                      struct slice earlier, uint64_t until_ms);
 /* Gives a user on the target exactly the rules in its ACL LIST line.  A refusal is printed and
- * counted in carry->refusals. */
+ * counted in config_sync->refusals, and so is a line that describes no user. */
 [[nodiscard]] bool config_sync_user_write(struct config_sync *config_sync, struct slice line);
-/* Returns the user name in a line of ACL LIST. */
+/* Returns the user name in a line of ACL LIST.  It is empty if the line describes something else,
+ * such as a role of Valkey. */
 struct slice config_sync_user_name(struct slice line);
+/* Names a line that describes no user.  It counts as a refusal if users were asked for. */
+void config_sync_line_refuse(struct config_sync *config_sync, struct slice line);

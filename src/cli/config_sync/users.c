@@ -46,8 +46,8 @@ bool config_sync_users_read(struct config_sync_server server, struct buffer *tex
 
 struct slice config_sync_user_name(struct slice line)
 {
-    (void)cli_word_next(&line);
-    return cli_word_next(&line);
+    bool is_user = slice_equal(cli_word_next(&line), slice_from("user"));
+    return is_user ? cli_word_next(&line) : slice_from("");
 }
 
 static void names_collect(struct key_set *set, struct slice text)
@@ -90,6 +90,19 @@ static void user_say(struct config_sync *config_sync, const char *verdict, struc
     config_sync_say(config_sync, "%s: the user %s: %.*s", verdict, shown, (int)why.size, why.data);
 }
 
+void config_sync_line_refuse(struct config_sync *config_sync, struct slice line)
+{
+    /* Its first two words name the line.  The others are rules, which may hold password hashes. */
+    struct slice rest = line;
+    size_t size = cli_word_next(&rest).size;
+    struct slice name = cli_word_next(&rest);
+    size += name.size > 0 && !slice_begins(name, "#") ? 1 + name.size : 0;
+    char shown[LOAD_SAMPLE_BYTES * 4];
+    load_show_key(slice_make(line.data, size), shown);
+    config_sync_say(config_sync, "not taken: the line %s of ACL LIST, which is not a user", shown);
+    config_sync->refusals += config_sync->with_users;
+}
+
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 
 static bool change_send(struct config_sync *config_sync, const struct slice *args, uint32_t count,
@@ -106,6 +119,10 @@ static bool change_send(struct config_sync *config_sync, const struct slice *arg
 
 bool config_sync_user_write(struct config_sync *config_sync, struct slice line)
 {
+    if (config_sync_user_name(line).size == 0) {
+        config_sync_line_refuse(config_sync, line);
+        return true;
+    }
     struct slice *args = mem_alloc((line.size + 4) * sizeof(*args));
     uint32_t count = 0;
     (void)cli_word_next(&line);
@@ -142,7 +159,9 @@ static bool user_bring(struct pass *pass, struct slice line)
     struct config_sync *config_sync = pass->config_sync;
     struct slice name = config_sync_user_name(line);
     uint32_t refusals = config_sync->refusals;
-    if (slice_begins(line, open_default) && !pass->is_open) {
+    if (name.size == 0) {
+        config_sync_line_refuse(config_sync, line);
+    } else if (slice_begins(line, open_default) && !pass->is_open) {
         if (pass->ours.size > 0) {
             user_say(config_sync, "not taken", name,
                      slice_from("it has no password in the source"));
@@ -238,8 +257,8 @@ bool config_sync_users(struct config_sync *config_sync, struct slice theirs, str
     for (struct slice rest = buffer_slice(&pass.ours), line;
          is_good && config_sync->with_users && cli_line_next(&rest, &line);) {
         struct slice name = config_sync_user_name(line);
-        is_good = key_set_has(&pass.their_names, 0, name) || is_own(&pass, name) ||
-                  user_drop(&pass, name);
+        is_good = name.size == 0 || key_set_has(&pass.their_names, 0, name) ||
+                  is_own(&pass, name) || user_drop(&pass, name);
     }
     for (struct slice line; is_good && cli_line_next(&theirs, &line);) {
         is_good = key_set_has(&pass.our_lines, 0, line) || user_bring(&pass, line);

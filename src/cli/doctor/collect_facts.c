@@ -79,9 +79,10 @@ static void users_take(struct part part)
     const struct cli_reply *reply = part.reply;
     for (uint32_t at = part.at + 1; at < reply->nodes[part.at].end; at = reply->nodes[at].end) {
         struct slice rules = cli_text(reply, at);
-        (void)cli_word_next(&rules);
-        struct slice name = cli_word_next(&rules);
-        doctor_fact_add(part.arena, part.sheets, name, rules);
+        if (slice_equal(cli_word_next(&rules), slice_from("user"))) {
+            struct slice name = cli_word_next(&rules);
+            doctor_fact_add(part.arena, part.sheets, name, rules);
+        }
     }
 }
 

@@ -37,10 +37,11 @@ static void users_add(struct users *users, const struct cli_reply *reply, const 
     struct buffer line = { 0 };
     for (uint32_t i = 1; i < reply->count; i++) {
         struct slice rest = cli_text(reply, i);
-        if (key_set_has(&users->names.set, 0, config_sync_user_name(rest))) {
+        struct slice name = config_sync_user_name(rest);
+        if (name.size == 0 || key_set_has(&users->names.set, 0, name)) {
             continue;
         }
-        key_list_add(&users->names, config_sync_user_name(rest));
+        key_list_add(&users->names, name);
         line.size = 0;
         bool has_channels = false;
         for (uint32_t at = 0; rest.size > 0; at++) {
@@ -99,6 +100,11 @@ static bool theirs_read(struct bringing *bringing, struct sources *sources, bool
             (bringing->import->options->with_users ||
              !slice_begins(cli_text(reply, 0), "ERR unknown command"))) {
             *out_is_all = false;
+        }
+        for (uint32_t at = 1; at < reply->count; at++) {
+            if (config_sync_user_name(cli_text(reply, at)).size == 0) {
+                config_sync_line_refuse(&bringing->config_sync, cli_text(reply, at));
+            }
         }
         bool is_6_0 = slice_begins(source_field(&sources->all[i], "redis_version"), "6.0.");
         users_add(&bringing->theirs, reply, is_6_0 ? "&*" : "resetchannels");
@@ -331,7 +337,8 @@ bool access_bring(struct access *access, struct sources *sources, bool is_last)
     struct bringing bringing = { .access = access, .import = import, .is_last = is_last };
     bringing.config_sync = (struct config_sync){ .target = config_sync_server_of(&import->load),
                                                  .purpose = CONFIG_SYNC_IMPORT,
-                                                 .with_settings = import->options->with_settings };
+                                                 .with_settings = import->options->with_settings,
+                                                 .with_users = import->options->with_users };
     access->has_left = false;
     bool is_good = users_bring(&bringing, sources);
     config_sync_names_say(&bringing.config_sync, &bringing.taken,
