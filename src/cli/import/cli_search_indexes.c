@@ -241,7 +241,12 @@ bool cli_indexes_read(struct source *source)
     for (uint32_t at = 1; reply != NULL && at < reply->count; at++) {
         rdb_texts_add(&names, cli_text(reply, at));
     }
-    reply = names.size > 0 ? source_try(source, "FT._DUMP") : reply;
+    /* FT._LIST is in @admin, but FT._DUMP is not. */
+    bool is_denied = reply != NULL && slice_begins(cli_text(reply, 0), "NOPERM ");
+    reply = names.size > 0 || is_denied ? source_try(source, "FT._DUMP") : reply;
+    if (is_denied && reply != NULL && reply->nodes[0].kind != CLI_ARRAY) {
+        printf("not taken: search indexes, which the source does not list (FT._LIST)\n");
+    }
     for (uint32_t at = DUMP_FIRST_NODE;
          reply != NULL && reply->nodes[0].kind == CLI_ARRAY && at < reply->count; at++) {
         struct slice packed = index_definition_of(cli_text(reply, at)).packed;

@@ -220,10 +220,12 @@ static bool target_is_empty(struct follower *follower)
     const struct cli_reply *reply = cli_retry_client_ask(target, "FUNCTION LIST");
     bool is_empty = cli_retry_client_check(target, reply) && reply->nodes[0].count == 0;
     if (is_empty) {
-        /* An error reply to FT._LIST counts as empty, because it comes from a cluster without
-         * search. */
+        /* An error reply counts as empty, because it comes from a cluster without search.  A user
+         * without @admin has only FT._DUMP, whose reply begins with a revision. */
         reply = cli_retry_client_ask(target, "FT._LIST");
-        is_empty = reply != NULL && reply->count == 1;
+        bool is_denied = reply != NULL && slice_begins(cli_text(reply, 0), "NOPERM ");
+        reply = is_denied ? cli_retry_client_ask(target, "FT._DUMP") : reply;
+        is_empty = reply != NULL && reply->count <= (is_denied ? 2 : 1);
     }
     uint32_t databases = is_empty ? cli_load_databases(&import->load) : 0;
     is_empty = databases > 0;

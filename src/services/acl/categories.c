@@ -125,6 +125,9 @@ static const struct {
     { " cluster|count-failure-reports cluster|replicas cluster|slaves ",
       1u << ACL_ADMIN | 1u << ACL_DANGEROUS, 0 },
     { " migrate ", 1u << ACL_KEYSPACE | 1u << ACL_WRITE | 1u << ACL_DANGEROUS, 0 },
+    /* Of Redis's modules, only RediSearch has commands in these two categories. */
+    { " ft.drop ft.dropindex ft.tagvals ", 1u << ACL_DANGEROUS, 0 },
+    { " ft._list ", 1u << ACL_ADMIN, 0 },
     /* minidb's own, which show keys of any name, or what INFO shows */
     { " readout stats verify merkle|root merkle|tree merkle|diff ", 1u << ACL_DANGEROUS, 0 },
     /* They reach the links of a time series as RESTORE does, past the rights on other commands. */

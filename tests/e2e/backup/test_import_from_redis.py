@@ -16,6 +16,7 @@ import subprocess
 import tempfile
 import threading
 import time
+import types
 import unittest
 
 import e2e_path  # noqa: F401
@@ -514,6 +515,22 @@ class WithClock(socketserver.StreamRequestHandler):
             self.wfile.write(answers.get(words[0], b"-ERR unknown command\r\n"))
 
 
+class WithRoles(socketserver.StreamRequestHandler):
+    """An empty Valkey 9.2, which lists its roles before its users, and denies FT._LIST."""
+
+    def handle(self):
+        info = b"# Server\r\nserver_time_usec:%d\r\n# Keyspace\r\n" % (time.time() * 10 ** 6)
+        answers = {b"INFO": b"$%d\r\n%s\r\n" % (len(info), info),
+                   b"FT._LIST": b"-NOPERM no permissions\r\n",
+                   b"ACL": wire.encode("role app ~* &* +@all", "role ops ~secret &* +@all",
+                                       "later #" + "a" * 64, "user app on nopass ~app:* +get",
+                                       "user member on nopass role=ops -@all")}
+        while line := self.rfile.readline():
+            words = [self.rfile.read(int(self.rfile.readline()[1:]) + 2)[:-2]
+                     for _ in range(int(line[1:]))]
+            self.wfile.write(answers.get(words[0], b"-ERR unknown command\r\n"))
+
+
 class Hooked(socketserver.StreamRequestHandler):
     """See Case.relay."""
 
@@ -914,6 +931,27 @@ class Access(Case):
             self.cli("import", "--with-users", "--replace", f"127.0.0.1:{server.server_address[1]}",
                      port=self.target.port)
             self.assertEqual(self.publishes("app", "news"), server.is_old)
+
+    def test_a_role_is_no_user(self):
+        self.old = types.SimpleNamespace(address="%s:%d" % self.serve(WithRoles).server_address)
+        for options, status in ([], 0), (["--with-users"], 1):
+            out = self.run_import(*options, status=status)
+            self.assertEqual(re.findall('not taken: the line "(.*)" of ACL LIST', out),
+                             ["role app", "role ops", "later"])
+        self.assertIn('not taken: the user "member"', out)
+        self.assertIn("not taken: search indexes, which the source does not list", out)
+        with wire.Client(self.target.port) as client:
+            self.assertEqual(client.call("ACL", "USERS"), [b"app", b"default"])
+            self.assertEqual(client.call("AUTH", "app", "any"), b"OK")
+            self.assertIsNone(client.call("GET", "app:1"))
+            self.assertIsInstance(client.call("GET", "k"), wire.Error)
+
+    def test_indexes_come_without_the_right_to_list_them(self):
+        with harness.Server("--partitions", "16") as source:
+            send(source.port, lines("FT.CREATE i SCHEMA n NUMERIC; ACL SETUSER default -@admin"))
+            self.cli("import", f"127.0.0.1:{source.port}", port=self.target.port)
+        with wire.Client(self.target.port) as client:
+            self.assertEqual(client.call("FT._LIST"), [b"i"])
 
     def test_flags_are_united(self):
         self.target.command("CONFIG", "SET", "notify-keyspace-events", "Kl")

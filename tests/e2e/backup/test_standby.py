@@ -304,6 +304,15 @@ class Standby(harness.TestCase):
         self.promote(port)
         harness.await_true("keys are evicted", lambda: ask(port, "DBSIZE") < len(ACCOUNTS))
 
+    def test_a_user_without_admin_notices_the_indexes_of_a_target(self) -> None:
+        source, target = NODES[0].port, self.lone.port
+        ask(target, "FT.CREATE", "i", "SCHEMA", "n", "NUMERIC")
+        ask(target, "ACL", "SETUSER", "default", "-@admin", "+standby", "+nodes")
+        self.refused(source, target, "begins empty")
+        ask(target, "FT.DROPINDEX", "i")
+        self.follow(source, target, "--standby")
+        catch_up(source, target)
+
     def test_switching_over_and_back_through_faults(self) -> None:
         old, new = self.lone.port, NODES[0].port
         fill(old)

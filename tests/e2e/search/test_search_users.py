@@ -72,6 +72,18 @@ class OneNode(harness.TestCase):
         self.become("+@all -@search ~*")
         self.assert_refused([*QUERIES, *CHANGES, *DELETES, CREATE, "FT._LIST"])
 
+    def test_dangerous_and_admin_are_as_in_redis(self):
+        self.become("+@all -@dangerous ~*")
+        self.assert_refused([*DELETES, "FT.DROPINDEX i", "FT.DROP i KEEPDOCS", "FT.TAGVALS i g"])
+        self.assertEqual(self.user.call("FT._LIST"), [b"i"])
+        self.become("+@all -@admin ~*")
+        self.assert_refused(["FT._LIST"])
+        for rules in "+@read +@write", "+@all -@dangerous +ft.dropindex":
+            self.become(f"~* {rules}")
+            self.assertEqual(self.user.call("FT._LIST"), [b"i"])
+            self.assertEqual(self.user.call("FT.DROPINDEX", "i"), b"OK")
+            self.order(CREATE)
+
     def test_deleting_needs_the_right_to_write(self):
         self.become("+@all ~a:* %R~b:*")
         self.assert_refused(DELETES)
