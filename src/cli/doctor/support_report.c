@@ -3,6 +3,7 @@
  */
 #include "cli/doctor/support_report.h"
 
+#include "base/error_codes.h"
 #include "base/text.h"
 #include "base/version.h"
 #include "cli/doctor/output.h"
@@ -22,10 +23,7 @@ static bool has_name(const struct doctor_fact *fact, const char *pattern)
 static bool info_is_public(const struct doctor_fact *fact)
 {
     if (has_name(fact, "errorstat_*")) {
-        return doctor_is_listed(
-            "ERR UNKNOWN NOQUORUM TRYAGAIN LOADING BUSY OOM MISCONF CLUSTERDOWN "
-            "READONLY RATELIMIT NOPERM NOSCRIPT EXECABORT WRONGTYPE TOOOLD",
-            fact->name + strlen("errorstat_"));
+        return error_code_is_known(fact->name + strlen("errorstat_"));
     }
     return (is_figure(fact->value) &&
             !doctor_is_listed("master_host config_file lists_without_redeliver_patterns",

@@ -3,6 +3,7 @@
  */
 #include "services/stats/labelled_metrics.h"
 
+#include "base/error_codes.h"
 #include "services/acl/acl.h"
 #include "services/stats/command_group_stats.h"
 
@@ -96,10 +97,15 @@ void series_of_failures(struct reading *now, const char *name, struct buffer *ou
 void series_of_errors(struct reading *now, const char *name, struct buffer *out)
 {
     const struct error_stats *stats = &now->host->meter->errors;
+    uint64_t other = stats->other;
     for (uint32_t i = 0; i < stats->count; i++) {
-        sample(out, name, "code", stats->words[i].word, stats->words[i].count);
+        if (error_code_is_known(stats->words[i].word)) {
+            sample(out, name, "code", stats->words[i].word, stats->words[i].count);
+        } else {
+            other += stats->words[i].count;
+        }
     }
-    sample(out, name, "code", "other", stats->other);
+    sample(out, name, "code", "other", other);
 }
 
 void series_of_durations(struct reading *now, const char *name, struct buffer *out)

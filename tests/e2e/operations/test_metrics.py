@@ -108,6 +108,34 @@ class Metrics(harness.TestCase):
                    if name.startswith(family[:-3] % "bucket")]
         self.assertEqual(buckets, sorted(buckets))
 
+    def test_only_the_servers_own_codes_are_labels(self):
+        with open(f"{harness.ROOT}/docs/operations/TROUBLESHOOTING.md", encoding="utf-8") as file:
+            table = file.read().split("\n## Errors\n")[1].split("\n## ")[0]
+        cells = " ".join(re.findall(r"(?m)^\| (.*?) \|", table))
+        codes = set(re.findall("`([A-Z]+)`", cells)) - {"NOANSWER"}     # That one is libminidb's.
+        self.assertGreater(len(codes), 20)
+        for word in (*codes, "ada@example.org", "ADA", "ERRADA"):
+            self.server.command("EVAL", "return {err = ARGV[1] .. ' holds the lock'}", 0, word)
+        self.server.command("FT.SEARCH", "ada", "*")
+        self.assertEqual({name.split('"')[1]: count for name, count in self.samples().items()
+                          if name.startswith("minidb_errors_total")},
+                         {**dict.fromkeys(codes, 1), "other": 4})
+        self.assertIn(b"errorstat_ADA:count=1", self.server.command("INFO", "errorstats"))
+
+    def test_no_page_shows_a_key_a_value_or_a_script(self):
+        self.server.command("CONFIG", "SET", "slowlog-log-slower-than", 0)
+        for words in (("SET", "hush", "hush"), ("hush", "hush"), ("CONFIG", "hush"),
+                      ("CLIENT", "SETNAME", "hush"), ("CLIENT", "SETINFO", "LIB-NAME", "hush"),
+                      ("AUTH", "hush", "hush"), ("PUBLISH", "hush", "hush"),
+                      ("EVAL", "return {err = 'hush'}", 0), ("EVAL", "error('hush')", 0),
+                      ("EVAL", "return redis.call('hush')", 0), ("FCALL", "hush", 1, "hush")):
+            self.server.command(*words)
+        for path in ("/metrics", "/status.json", "/survey.json", "/recent.json", "/history.json",
+                     "/readyz"):
+            status, _, text = get(self.port, path)
+            self.assertEqual(status, 200, path)
+            self.assertNotIn("hush", text, path)
+
     def test_the_reference_names_what_is_served(self):
         with open(f"{harness.ROOT}/docs/reference/FIGURES.md", encoding="utf-8") as file:
             rows = [line.split("|")[1:4] for line in file
