@@ -55,7 +55,7 @@ void link_connect(struct peer_link *link, const char *host, uint16_t port)
         return;
     }
     link->socket = socket;
-    io_socket_role(peers->io, socket, IO_ROLE_NODE);
+    io_socket_role(peers->io, socket, fallback_role(link));
     if (link->number != 0) {
         (void)io_toward(peers->io, socket, &peers->links[link->place], link->number);
     }

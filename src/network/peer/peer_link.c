@@ -79,6 +79,7 @@ void link_down(struct peer_link *link, const char *reason)
     peers->framing = peers->framing == link ? NULL : peers->framing;
     buffer_free(&link->output); /* not `input`: its frame may have been handed out */
     link->output_at = 0;
+    fallback_on_down(link);
     tunnel_on_down(link);
     peers_note_down(link);
 }
@@ -325,6 +326,7 @@ static enum link_received frame_take(struct peer_link *link, const struct peer_f
     if (frame->kind == KIND_PING || frame->kind == KIND_PONG) {
         link->hello.is_machine_full = frame->flags & PING_MACHINE_FULL;
         link->hello.evicts = frame->flags >> PING_EVICTS_SHIFT & PING_EVICTS_MASK;
+        link->hello.tls = frame->flags >> PING_TLS_SHIFT;
         peers_note_evicts(link);
     }
     if (frame->kind == KIND_WALL) {
@@ -437,8 +439,9 @@ void link_send_word(struct peer_link *link, uint8_t kind, uint64_t word)
     if (body != NULL) {
         if (kind == KIND_PING || kind == KIND_PONG) {
             const struct peer_hello *self = &link->peers->options.self;
-            link->frame_flags = (uint8_t)((self->is_machine_full ? PING_MACHINE_FULL : 0) |
-                                          self->evicts << PING_EVICTS_SHIFT);
+            link->frame_flags =
+                (uint8_t)((self->is_machine_full ? PING_MACHINE_FULL : 0) |
+                          self->evicts << PING_EVICTS_SHIFT | self->tls << PING_TLS_SHIFT);
         }
         store_u64(body, word);
         link_frame_end(link, INTERNAL_BYTES);

@@ -56,8 +56,8 @@ enum {
     INTERNAL_BYTES = 8,
 };
 
-/* The flags of a ping or a pong repeat peer_hello.is_machine_full, and above it `evicts`. */
-enum { PING_MACHINE_FULL = 1, PING_EVICTS_SHIFT = 1, PING_EVICTS_MASK = 3 };
+/* The flags of a ping or a pong repeat peer_hello.is_machine_full, `evicts` and `tls`. */
+enum { PING_MACHINE_FULL = 1, PING_EVICTS_SHIFT = 1, PING_EVICTS_MASK = 3, PING_TLS_SHIFT = 6 };
 
 static_assert(PEER_RAFT == 0 && (int)PEER_CLIENT == MEMBER_DIALS - 1, "they index member.dials");
 
@@ -180,6 +180,8 @@ struct peers_member {
     /* What it has last said that it may evict, if `has_said_evicts` is set. */
     enum peer_evicts evicts;
     bool has_said_evicts;
+    /* The number of links in a row whose TLS has failed (peer_tls_fallback.c). */
+    uint8_t tls_failures;
     struct peer_dial dials[MEMBER_DIALS]; /* by channel */
     struct peer_path path;
 };
@@ -239,6 +241,11 @@ struct peers {
     /* This is what peers_foreigner returns next, if `has_foreigner` is set. */
     struct peer_hello foreigner;
     bool has_foreigner;
+    /* These belong to peer_tls_fallback.c.  The count is of links to no known member, and the text
+     * says why the last member was given up on. */
+    bool may_fall_back;
+    uint8_t tls_failures;
+    char tls_failure[LINK_REASON_MAX];
 };
 
 /* ── peer_link.c ─────────────────────────────────────────────────────────────────────────────── */
@@ -332,6 +339,12 @@ void path_tick(struct peers *peers, struct peers_member *member);
 void path_wake(struct peers *peers, const struct peers_member *member);
 /* The member is not dialed any more. */
 void path_forget(struct peers *peers, struct peers_member *member);
+
+/* ── peer_tls_fallback.c ─────────────────────────────────────────────────────────────────────── */
+
+/* Returns the role for the socket of a link that is being dialed, which decides about TLS. */
+enum io_role fallback_role(const struct peer_link *link);
+void fallback_on_down(const struct peer_link *link);
 
 /* ── peer_tunnel.c ───────────────────────────────────────────────────────────────────────────── */
 

@@ -142,7 +142,8 @@ void peers_set_self(struct peers *peers, const struct peer_hello *self)
     bool is_same = old->number == self->number && old->incarnation == self->incarnation &&
                    strcmp(old->cluster, self->cluster) == 0;
     bool has_risen = self->cluster_version > old->cluster_version;
-    bool has_news = self->is_machine_full != old->is_machine_full || self->evicts != old->evicts;
+    bool has_news = self->is_machine_full != old->is_machine_full || self->evicts != old->evicts ||
+                    self->tls != old->tls;
     peers->options.self = *self;
     if (has_risen) {
         peers_version_risen(peers);

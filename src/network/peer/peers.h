@@ -227,6 +227,10 @@ void peers_pause(struct peers *peers, uint64_t link_id, bool pauses);
 void peers_close(struct peers *peers, uint64_t link_id);
 /* Ends all links that are not encrypted. */
 void peers_close_plain(struct peers *peers);
+/* Allows or forbids plain links to nodes with which TLS has failed.  The default forbids them. */
+void peers_allow_tls_fallback(struct peers *peers, bool is_allowed);
+/* Returns why a member is dialed without TLS by that fallback, or "" if none is. */
+const char *peers_tls_failure(const struct peers *peers);
 /* As peers_close, but what was queued is sent first; nothing more is received or queued. */
 void peers_close_after_flush(struct peers *peers, uint64_t link_id);
 /* The established link we dialed to this member (PEER_RAFT or PEER_CLIENT); 0: down.  To ask is

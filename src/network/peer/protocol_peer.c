@@ -34,6 +34,7 @@ static const struct hello_member {
     { "client_host", offsetof(struct peer_hello, client_host),
       sizeof(((struct peer_hello *)0)->client_host) },
     { "version", offsetof(struct peer_hello, version), sizeof(((struct peer_hello *)0)->version) },
+    { "tls_trouble", offsetof(struct peer_hello, tls_trouble), PEER_TLS_TROUBLE_BYTES },
     { "zone", offsetof(struct peer_hello, zone), sizeof(((struct peer_hello *)0)->zone) },
     { "nonce", offsetof(struct peer_hello, nonce), sizeof(((struct peer_hello *)0)->nonce) },
 };
@@ -62,6 +63,7 @@ static bool may_be_missing(const struct hello_member *member)
            member->offset == offsetof(struct peer_hello, ports.replica) ||
            member->offset == offsetof(struct peer_hello, is_machine_full) ||
            member->offset == offsetof(struct peer_hello, evicts) ||
+           member->offset == offsetof(struct peer_hello, tls) ||
            member->offset == offsetof(struct peer_hello, tunnel_from) ||
            member->offset == offsetof(struct peer_hello, tunnel_to);
 }
@@ -79,6 +81,7 @@ static const struct hello_member hello_shorts[] = {
     { "cluster_version", offsetof(struct peer_hello, cluster_version), sizeof(uint16_t) },
     { "version_min", offsetof(struct peer_hello, version_min), sizeof(uint16_t) },
     { "version_max", offsetof(struct peer_hello, version_max), sizeof(uint16_t) },
+    { "tls", offsetof(struct peer_hello, tls), sizeof(uint16_t) },
     { "machine_full", offsetof(struct peer_hello, is_machine_full), sizeof(uint16_t) },
     { "evicts", offsetof(struct peer_hello, evicts), sizeof(uint16_t) },
 };
@@ -139,7 +142,8 @@ size_t peer_hello_encode(const struct peer_hello *hello, char *out)
     member_set(object, "channel", json_string(peer_channel_name(hello->channel)));
     for (size_t i = 0; i < ARRAY_COUNT(hello_texts); i++) {
         const char *text = base + hello_texts[i].offset;
-        if (text[0] != '\0' || (text != hello->nonce && text != hello->client_host)) {
+        if (text[0] != '\0' ||
+            (text != hello->nonce && text != hello->client_host && text != hello->tls_trouble)) {
             member_set(object, hello_texts[i].name, text_to_json(text));
         }
     }

@@ -36,6 +36,7 @@ enum {
     PEER_FRAME_HEADER_BYTES = 48,
     PEER_NONCE_TEXT_BYTES = 33, /* 16 bytes as hex digits, and a NUL */
     PEER_PROOF_BYTES = 32,
+    PEER_TLS_TROUBLE_BYTES = 192,
 };
 
 /* Records of a log, as frames count them. */
@@ -63,6 +64,15 @@ struct peer_ports {
 
 /* The keys that a node's maxmemory-policy may evict. */
 enum peer_evicts : uint8_t { PEER_EVICTS_NONE, PEER_EVICTS_VOLATILE, PEER_EVICTS_ALL };
+
+/* What a node speaks with other nodes (control/membership/link_tls.h). */
+enum peer_tls : uint8_t {
+    PEER_TLS_NONE,
+    /* It is meant to speak TLS, but certificates keep it from that. */
+    PEER_TLS_UNFIT,
+    PEER_TLS_OFFERED,
+    PEER_TLS_REQUIRED,
+};
 
 /* Who a node is.  Texts are NUL-terminated UTF-8. */
 struct peer_hello {
@@ -93,6 +103,9 @@ struct peer_hello {
     uint16_t is_machine_full;
     /* An enum peer_evicts, which those flags keep up to date as well. */
     uint16_t evicts;
+    /* An enum peer_tls, likewise, and the reason if it was PEER_TLS_UNFIT at the greeting. */
+    uint16_t tls;
+    char tls_trouble[PEER_TLS_TROUBLE_BYTES];
     char version[32];                  /* of the program: for people */
     char zone[64];                     /* "": none */
     char nonce[PEER_NONCE_TEXT_BYTES]; /* of this one link; "": without cluster-secret */
