@@ -17,6 +17,18 @@ static const char *const refusals[IO_ROLES] = {
                      "\"code\":\"TLS\"}\n",
 };
 
+/* These texts are for nodes that speak only TLS although no option says so. */
+static const char refusal_unasked[] =
+    "{\"success\":false,\"error\":\"this node speaks TLS only, because of port 0: give the dialing "
+    "node certificates and tls-cluster yes\",\"code\":\"TLS\"}\n";
+static const char refusal_unfit[] =
+    "{\"success\":false,\"error\":\"this node speaks TLS only, because of port 0, and its "
+    "certificates do not serve between nodes: give it others, or tls-cluster no\","
+    "\"code\":\"TLS\"}\n";
+static const char unspoken_unasked[] =
+    "the other side does not speak TLS on this port, which port 0 asks of nodes too: see its log, "
+    "or allow plain links with tls-cluster optional or no";
+
 bool config_has_tls(const struct config *config)
 {
     return config->tls_port != 0 || config_cluster_tls(config) != IO_TLS_NO;
@@ -32,10 +44,33 @@ uint16_t config_client_port(const struct config *config)
     return config_has_plain_port(config) ? config->port : config->tls_port;
 }
 
+static bool is_written_out(const struct config *config)
+{
+    return config->source[CONFIG_ID_tls_cluster] != SOURCE_DEFAULT;
+}
+
 enum io_tls_mode config_cluster_tls(const struct config *config)
 {
-    bool is_by_replication = config->tls_cluster == IO_TLS_NO && config->tls_replication;
-    return is_by_replication ? IO_TLS_YES : (enum io_tls_mode)config->tls_cluster;
+    enum io_tls_mode mode =
+        is_written_out(config) ? (enum io_tls_mode)config->tls_cluster : IO_TLS_NO;
+    return mode == IO_TLS_NO && config->tls_replication ? IO_TLS_YES : mode;
+}
+
+bool config_leaves_cluster_tls_open(const struct config *config)
+{
+    return config->tls_port != 0 && !is_written_out(config) && !config->tls_replication;
+}
+
+bool config_implies_cluster_tls(const struct config *config)
+{
+    return config_leaves_cluster_tls_open(config) && !config_has_plain_port(config);
+}
+
+void config_show_cluster_tls(struct config *config, enum io_tls_mode mode)
+{
+    if (!is_written_out(config)) {
+        config->tls_cluster = config_leaves_cluster_tls_open(config) ? mode : IO_TLS_NO;
+    }
 }
 
 bool config_demands_certificates(const struct config *config)
@@ -45,10 +80,16 @@ bool config_demands_certificates(const struct config *config)
 
 /* ── consistency checks ──────────────────────────────────────────────────────────────────────── */
 
+static const char no_authority[] = "tls-ca-cert-file: is needed to verify other nodes";
+
+static bool has_authority(const struct config *config)
+{
+    return config->tls_ca_cert_file[0] != '\0' || config->tls_ca_cert_dir[0] != '\0';
+}
+
 static const char *conflict(const struct config *config)
 {
     uint16_t port = config->tls_port;
-    bool has_authority = config->tls_ca_cert_file[0] != '\0' || config->tls_ca_cert_dir[0] != '\0';
     if (port != 0 && (port == config->port || port == config->slot_port ||
                       port == config->metrics_port || port == config_cluster_port(config))) {
         return "tls-port: must differ from port, slot-port, metrics-port and cluster-port; port 0 "
@@ -61,10 +102,10 @@ static const char *conflict(const struct config *config)
     if ((config->tls_client_cert_file[0] == '\0') != (config->tls_client_key_file[0] == '\0')) {
         return "tls-client-cert-file and tls-client-key-file: set both, or neither";
     }
-    if (!has_authority && config_cluster_tls(config) != IO_TLS_NO) {
-        return "tls-ca-cert-file: is needed to verify other nodes";
+    if (!has_authority(config) && config_cluster_tls(config) != IO_TLS_NO) {
+        return no_authority;
     }
-    if (!has_authority && config->tls_auth_clients != TLS_VERIFY_NO) {
+    if (!has_authority(config) && config->tls_auth_clients != TLS_VERIFY_NO) {
         return "tls-ca-cert-file: is needed to verify clients, unless tls-auth-clients is no";
     }
     return NULL;
@@ -124,22 +165,11 @@ static bool clients_load(const struct config *config, struct io_tls_rule *rules,
     return true;
 }
 
-/* Returns true if other nodes would accept this node's certificate, so that a bad one is reported
- * when it is loaded. */
-static bool would_be_taken(const struct tls_context *context, const char *file, const char *name,
-                           struct buffer *error)
-{
-    size_t before = error->size;
-    buffer_printf(error, "%s: other nodes would refuse it: ", file);
-    bool is_good = tls_context_is_trusted(context, name, error);
-    error->size = is_good ? before : error->size;
-    return is_good;
-}
-
-/* Loads the TLS rule for the cluster port, which must not admit a client's certificate from the
+/* Loads the TLS contexts for the cluster port, which must not admit a client's certificate from the
  * same authority.  If nodes dial with separate client certificates, or certificates list no key
  * usages, only tls-cluster-name tells nodes from clients. */
-static bool nodes_load(const struct config *config, struct io_tls_rule *rule, struct buffer *error)
+static bool contexts_load(const struct config *config, struct io_tls_rule *rule,
+                          struct buffer *error)
 {
     bool has_second = config->tls_client_cert_file[0] != '\0';
     struct tls_settings settings = server_settings(config, TLS_VERIFY_YES);
@@ -147,8 +177,6 @@ static bool nodes_load(const struct config *config, struct io_tls_rule *rule, st
     settings.usage = has_second                            ? TLS_USAGE_CLIENT
                      : config->tls_cluster_name[0] != '\0' ? TLS_USAGE_SERVER
                                                            : TLS_USAGE_NAMES_SERVER;
-    rule->mode = config_cluster_tls(config);
-    rule->refusal = refusals[IO_ROLE_NODE];
     (void)snprintf(rule->name, sizeof(rule->name), "%s", config->tls_cluster_name);
     rule->accepting = tls_context_new(&settings, error);
     settings.is_server = false;
@@ -159,13 +187,66 @@ static bool nodes_load(const struct config *config, struct io_tls_rule *rule, st
         settings.key_password = config->tls_client_key_file_pass;
     }
     rule->dialing = rule->accepting != NULL ? tls_context_new(&settings, error) : NULL;
-    if (rule->dialing == NULL || !config_wants_cluster(config)) {
-        return rule->dialing != NULL;
-    }
+    return rule->dialing != NULL;
+}
+
+/* Returns the file of a certificate that other nodes would refuse, and notes the reason as the
+ * rule's flaw.  Returns NULL if they would accept both. */
+static const char *flaw_find(const struct config *config, struct io_tls_rule *rule)
+{
+    CLEANUP(buffer_free) struct buffer why = { 0 };
     const char *shared = rule->name[0] != '\0' ? rule->name : NULL;
-    return would_be_taken(rule->accepting, config->tls_cert_file,
-                          shared != NULL ? shared : config_announce_host(config), error) &&
-           would_be_taken(rule->dialing, settings.cert_file, shared, error);
+    const char *name = shared != NULL ? shared : config_announce_host(config);
+    const char *file = NULL;
+    if (!tls_context_is_trusted(rule->accepting, name, &why)) {
+        file = config->tls_cert_file;
+    } else if (!tls_context_is_trusted(rule->dialing, shared, &why)) {
+        bool has_second = config->tls_client_cert_file[0] != '\0';
+        file = has_second ? config->tls_client_cert_file : config->tls_cert_file;
+    }
+    if (file != NULL) {
+        (void)snprintf(rule->flaw, sizeof(rule->flaw), "%.*s", (int)why.size, why.data);
+    }
+    return file;
+}
+
+/* Loads the rule for the cluster port where the options ask for TLS. */
+static bool nodes_load(const struct config *config, struct io_tls_rule *rule, struct buffer *error)
+{
+    rule->mode = config_cluster_tls(config);
+    rule->refusal = refusals[IO_ROLE_NODE];
+    if (!contexts_load(config, rule, error)) {
+        return false;
+    }
+    const char *file = flaw_find(config, rule);
+    if (file != NULL && config_wants_cluster(config)) {
+        buffer_printf(error, "%s: other nodes would refuse it: %s", file, rule->flaw);
+        return false;
+    }
+    return true;
+}
+
+/* Loads the rule for the cluster port where the options leave TLS open.  That never fails: the rule
+ * has either its contexts or a flaw.  Its mode holds until the node has read its meta file. */
+static void nodes_try(const struct config *config, struct io_tls_rule *rule)
+{
+    CLEANUP(buffer_free) struct buffer why = { 0 };
+    if (!has_authority(config)) {
+        (void)snprintf(rule->flaw, sizeof(rule->flaw), "%s", no_authority);
+    } else if (!contexts_load(config, rule, &why)) {
+        (void)snprintf(rule->flaw, sizeof(rule->flaw), "%.*s", (int)why.size, why.data);
+    } else {
+        (void)flaw_find(config, rule);
+    }
+    bool is_fit = rule->flaw[0] == '\0';
+    if (!is_fit) {
+        tls_context_release(rule->accepting);
+        tls_context_release(rule->dialing);
+        rule->accepting = rule->dialing = NULL;
+    }
+    rule->mode = is_fit && config_implies_cluster_tls(config) ? IO_TLS_OPTIONAL : IO_TLS_NO;
+    rule->refusal = is_fit ? refusal_unasked : refusal_unfit;
+    rule->unspoken = unspoken_unasked;
 }
 
 bool config_tls_load(const struct config *config, struct io_tls_policy *out_policy,
@@ -177,6 +258,8 @@ bool config_tls_load(const struct config *config, struct io_tls_policy *out_poli
                     nodes_load(config, &out_policy->rules[IO_ROLE_NODE], error));
     if (!is_good) {
         io_tls_policy_release(out_policy);
+    } else if (config_leaves_cluster_tls_open(config)) {
+        nodes_try(config, &out_policy->rules[IO_ROLE_NODE]);
     }
     return is_good;
 }

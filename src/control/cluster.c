@@ -87,10 +87,10 @@ bool cluster_heard_at(const struct cluster *cluster, const struct member *listed
     return true;
 }
 
-static bool has_cluster_id(const struct data_dir_meta *meta)
+bool cluster_has_id(const struct cluster *cluster)
 {
-    static const uint8_t none[sizeof(meta->cluster_id)];
-    return memcmp(meta->cluster_id, none, sizeof(none)) != 0;
+    static const uint8_t none[sizeof(cluster->meta.cluster_id)];
+    return memcmp(cluster->meta.cluster_id, none, sizeof(none)) != 0;
 }
 
 void cluster_hello(const struct cluster *cluster, struct peer_hello *out)
@@ -111,20 +111,21 @@ void cluster_hello(const struct cluster *cluster, struct peer_hello *out)
         .weight = self.weight,
         .heartbeat_ms = (uint16_t)cluster->config->heartbeat_ms,
         .election_timeout_ms = (uint16_t)cluster->config->election_timeout_ms,
-        .cluster_version = has_cluster_id(&cluster->meta) ? cluster->meta.cluster_version : 0,
+        .cluster_version = cluster_has_id(cluster) ? cluster->meta.cluster_version : 0,
         .version_min = VERSION_OLDEST,
         .version_max = VERSION_NEWEST,
         .is_machine_full = cluster->upgrade.is_machine_full,
         .evicts = cluster->evicts,
+        .tls = cluster->tls.state,
     };
+    memcpy(out->tls_trouble, cluster->tls.trouble, sizeof(out->tls_trouble));
     memcpy(out->node, self.id, sizeof(out->node));
     memcpy(out->host, self.host, sizeof(out->host));
     memcpy(out->zone, self.zone, sizeof(out->zone));
     (void)snprintf(out->client_host, sizeof(out->client_host), "%s",
                    cluster->config->announce_client_host);
     (void)snprintf(out->version, sizeof(out->version), "%s", MINIDB_VERSION);
-    for (size_t i = 0; has_cluster_id(&cluster->meta) && i < sizeof(cluster->meta.cluster_id);
-         i++) {
+    for (size_t i = 0; cluster_has_id(cluster) && i < sizeof(cluster->meta.cluster_id); i++) {
         (void)snprintf(out->cluster + 2 * i, 3, "%02x", cluster->meta.cluster_id[i]);
     }
 }

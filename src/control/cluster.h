@@ -24,6 +24,7 @@
 #include "control/clients/busy_script_broadcast.h"
 #include "control/health/disk_full_stall_detector.h"
 #include "control/leaders/sentinel_switchover.h"
+#include "control/membership/link_tls.h"
 #include "control/membership/peer_rediscovery.h"
 #include "control/membership/upgrade.h"
 #include "control/meta_file.h"
@@ -158,6 +159,7 @@ struct cluster {
     struct seek seek;
     struct disk_watch disk;
     struct upgrade upgrade;
+    struct link_tls tls;
     /* True if every outgoing RAFT link gets a notice that a client has WATCHed a missing key
      * (watch_deletion_tracking.h). */
     bool gives_watch_notice;
@@ -210,6 +212,8 @@ struct cluster {
 /* Fills `out` with this node's current identity, addresses and weight, as an entry for the list of
  * members. */
 void cluster_self(const struct cluster *cluster, struct member *out);
+/* Returns false while a new node waits to be admitted for the first time. */
+bool cluster_has_id(const struct cluster *cluster);
 void cluster_hello(const struct cluster *cluster, struct peer_hello *out);
 /* Fills `out` with the addresses from a member's last HELLO message.  Returns false if this
  * incarnation of the member has sent none. */

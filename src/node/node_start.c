@@ -67,8 +67,7 @@ static void make_identity(struct node *node, bool is_newcomer)
 
 static bool is_newcomer(const struct node *node)
 {
-    static const uint8_t none[sizeof(node->cluster.meta.cluster_id)];
-    return memcmp(node->cluster.meta.cluster_id, none, sizeof(none)) == 0;
+    return !cluster_has_id(&node->cluster);
 }
 
 /* What a directory that was there already must agree on with the options. */
@@ -481,6 +480,7 @@ int node_loaded(struct node *node, int status, struct recovery_result *result, c
     file_watch_init(&node->lost_files.watch, &node->scrub);
     node_tell_files(node);
     snapshots_members_written(&node->snapshots, node->cluster.meta_file.written.index);
+    link_tls_apply(&node->cluster);
     upgrade_start(&node->cluster);
     node_open_pipeline(node);
     node_tier_start(node);
@@ -666,6 +666,7 @@ int node_start(struct node *node, struct config *config, struct io *io, struct l
     if (status < 0) {
         return status;
     }
+    link_tls_apply(&node->cluster);
     if (!is_newcomer(node)) {
         return node_serve(node, error, error_size);
     }

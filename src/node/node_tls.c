@@ -22,15 +22,33 @@ static uint64_t fingerprint_of(const struct io_tls_policy *policy)
     return sum;
 }
 
+/* Fails the job if the node's links depend on certificates, and the new ones would no longer serve
+ * for them. */
+static void links_protect(const struct node *node, struct file_job *job)
+{
+    const struct cluster *cluster = &node->cluster;
+    const char *before = io_tls_policy(io_tls_find(node->io))->rules[IO_ROLE_NODE].flaw;
+    const char *flaw = job->policy.rules[IO_ROLE_NODE].flaw;
+    bool depends = cluster->meta.requires_tls || config_cluster_tls(&job->config) != IO_TLS_NO;
+    if (job->is_good && cluster->meta.is_clustered && depends && flaw[0] != '\0' &&
+        before[0] == '\0') {
+        buffer_printf(&job->error, "the certificates would no longer serve between nodes: %s",
+                      flaw);
+        job->is_good = false;
+    }
+}
+
 /* Installs the certificates that the job has loaded, ends the job, and returns whether it
  * succeeded.  An automatic reload is logged only if it changes something. */
 static bool files_take(struct node *node, struct file_job *job, bool is_asked_for,
                        struct buffer *error)
 {
     struct io_tls *tls = io_tls_find(node->io);
+    links_protect(node, job);
     if (job->is_good) {
         if (is_asked_for || node->tls_reload.has_failed ||
             fingerprint_of(&job->policy) != fingerprint_of(io_tls_policy(tls))) {
+            link_tls_retry(&node->cluster);
             log_event(node->log, LOG_INFO, "tls_reloaded",
                       LOG_STR("certificate", job->config.tls_cert_file));
         }
@@ -70,6 +88,7 @@ void node_tls_step(struct node *node)
                   LOG_SLICE("reason", buffer_slice(&error)),
                   LOG_STR("meaning", "the certificates of before stay in use"));
     }
+    link_tls_apply(&node->cluster);
     buffer_free(&error);
     reload->is_due = reload->is_due_again;
     reload->is_due_again = false;
@@ -102,6 +121,7 @@ void node_tls_tick(struct node *node, uint64_t now_ns)
         *began_ns = now_ns;
         want_reload(node, /* is_asked_for= */ false);
     }
+    link_tls_step(&node->cluster);
 }
 
 /* ── CONFIG SET ──────────────────────────────────────────────────────────────────────────────── */
@@ -169,15 +189,11 @@ int node_tls_config_set(struct node *node, const struct slice *pairs, uint32_t c
         is_about_tls |= id >= 0 && strncmp(config_option_at((enum config_id)id)->name, "tls-",
                                            strlen("tls-")) == 0;
     }
-    enum io_tls_mode before = config_cluster_tls(node->config);
     struct change change = { .node = node };
     int status =
         config_set_if(node->config, pairs, count, is_about_tls ? change_take : change_is_guarded,
                       &change, out_changes, error);
-    enum io_tls_mode now = config_cluster_tls(node->config);
-    if (now != before && now != IO_TLS_NO && node->cluster.peers != NULL) {
-        peers_close_plain(node->cluster.peers);
-    }
+    link_tls_apply(&node->cluster);
     return change.awaits_files ? HOST_AWAITS_FILES : status;
 }
 
@@ -199,7 +215,8 @@ void node_tls_facts(const struct node *node, struct host_facts *out)
         out->tls.expiry_s[HOST_CERTIFICATE_SERVER] = own->expiry_s;
         out->tls.expiry_s[HOST_CERTIFICATE_AUTHORITY] = own->authority_expiry_s;
     }
-    if (dialing != NULL && node->config->tls_client_cert_file[0] != '\0') {
+    if (dialing != NULL && rules[IO_ROLE_NODE].mode != IO_TLS_NO &&
+        node->config->tls_client_cert_file[0] != '\0') {
         out->tls.expiry_s[HOST_CERTIFICATE_CLIENT] = dialing->expiry_s;
     }
     out->tls.port = node->config->tls_port;

@@ -33,7 +33,8 @@ void node_tls_reload(struct node *node);
 /* Starts a reload of the certificates that is due, or installs its result
  * (config_file_background_io.h). */
 void node_tls_step(struct node *node);
-/* Starts a reload of the certificates each time tls-auto-reload-interval has passed. */
+/* Starts a reload of the certificates each time tls-auto-reload-interval has passed, and follows
+ * what the members speak (control/membership/link_tls.h). */
 void node_tls_tick(struct node *node, uint64_t now_ns);
 /* Sets options as config_set does.  If a tls- option is among them, it also reloads the
  * certificates, and may return HOST_AWAITS_FILES. */

@@ -8,7 +8,7 @@
  *     0 u64 magic   8 u32 format   12 u32 size   16 u64 generation   24 u64 identity
  *    32 u64 hash seed   40 u32 partitions   44 u16 flags (1: clean, 2: clustered,
  *     4: lax, 8: outside, 16: refounded, 32: filling, 64: data-moved is spent,
- *     128: salvage is spent)   46 u16 databases   48 u64 boots
+ *     128: salvage is spent, 32768: links require TLS)   46 u16 databases   48 u64 boots
  *    56 u64 newest AOF segment   64 16 bytes cluster id   80 64 bytes node id, NUL-padded
  *   144 u64 clustered sequence   152 40 bytes machine boot, NUL-padded   192 u64 incarnation
  *   200 u64 refounded sequence   208 u64 birth of this very file (IO_FILE_BIRTH; 0: unknown)
@@ -59,6 +59,7 @@ enum {
     COPY_REFOUNDED = 1 << 4,
     COPY_FILLING = 1 << 5,
     COPY_SPENT_SHIFT = 6,
+    COPY_REQUIRES_TLS = 1 << 15,
     COPIES = DATA_DIR_COPIES,
     PATH_BYTES_MAX = 4096,
     NAME_BYTES_MAX = 32,
@@ -355,6 +356,7 @@ static bool cluster_decode(struct data_dir_meta *meta, const char *from, uint64_
     if (load_u64(from + 192) != 0) {
         meta->incarnation = load_u64(from + 192);
     }
+    meta->requires_tls = (load_u16(from + 44) & COPY_REQUIRES_TLS) != 0;
     meta->is_outside = (load_u16(from + 44) & COPY_OUTSIDE) != 0;
     meta->is_filling = (load_u16(from + 44) & COPY_FILLING) != 0;
     meta->has_refounded = (load_u16(from + 44) & COPY_REFOUNDED) != 0;
@@ -591,11 +593,11 @@ static void copy_encode(const struct copy *copy, struct slice users, uint64_t bi
 {
     const struct data_dir_meta *meta = &copy->meta;
     char to[HEAD_BYTES];
-    uint32_t flags = (meta->clean ? COPY_CLEAN : 0u) | (meta->is_clustered ? COPY_CLUSTERED : 0u) |
-                     (meta->was_lax ? COPY_LAX : 0u) | (meta->is_outside ? COPY_OUTSIDE : 0u) |
-                     (meta->has_refounded ? COPY_REFOUNDED : 0u) |
-                     (meta->is_filling ? COPY_FILLING : 0u) |
-                     (uint32_t)meta->spent << COPY_SPENT_SHIFT;
+    uint32_t flags =
+        (meta->clean ? COPY_CLEAN : 0u) | (meta->is_clustered ? COPY_CLUSTERED : 0u) |
+        (meta->was_lax ? COPY_LAX : 0u) | (meta->is_outside ? COPY_OUTSIDE : 0u) |
+        (meta->has_refounded ? COPY_REFOUNDED : 0u) | (meta->is_filling ? COPY_FILLING : 0u) |
+        (meta->requires_tls ? COPY_REQUIRES_TLS : 0u) | (uint32_t)meta->spent << COPY_SPENT_SHIFT;
     memset(to, 0, HEAD_BYTES);
     store_u64(to, COPY_MAGIC);
     uint32_t format = format_of(meta);

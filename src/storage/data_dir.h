@@ -67,6 +67,9 @@ struct data_dir_meta {
     /* The node was empty, and has not had its whole share since (control/status/capacity_check.h).
      * Only cluster version 0.8 and later set this. */
     bool is_filling;
+    /* The node refuses plain links (control/membership/link_tls.h).  Only cluster version 0.9 and
+     * later set this. */
+    bool requires_tls;
     bool has_refounded; /* force-new-cluster is spent, until a start without it */
     uint8_t spent;      /* likewise of enum data_dir_once (node/spent_options.h) */
     char machine_boot[DATA_DIR_BOOT_MAX]; /* io_machine_boot (recovery_stamp); NUL-terminated */

@@ -46,13 +46,13 @@ class Authority:
     def path(self, name):
         return os.path.join(self.directory, name)
 
-    def sign(self, name, hosts="IP:127.0.0.1", dates=("-days", "30"), key="ed25519"):
+    def sign(self, name, hosts="IP:127.0.0.1", dates=("-days", "30"), key="ed25519", usages=None):
         for file, text in (("signing.cnf", SIGNING), ("index", "")):
             with open(self.path(file), "w", encoding="ascii") as out:
                 out.write(text)
         must("openssl", "req", "-new", "-newkey", key, "-nodes", "-keyout", f"{name}.key", "-subj",
              f"/CN={name}", "-addext", f"subjectAltName={hosts}", "-out", "request",
-             cwd=self.directory)
+             *(["-addext", f"extendedKeyUsage={usages}"] if usages else []), cwd=self.directory)
         must("openssl", "ca", "-batch", "-notext", "-config", "signing.cnf", "-cert", "ca.crt",
              "-keyfile", "ca.key", "-in", "request", "-out", f"{name}.crt", *dates,
              cwd=self.directory)

@@ -52,6 +52,13 @@ def await_true(what, condition, within_s=harness.WAIT_S):
     harness.await_true(what, condition, within_s, despite=FAILURES, pause_s=0.1)
 
 
+def dial(node, timeout_s, port=None):
+    """Connects to a node's client port, with TLS if the node has an `ssl_context`."""
+    connection = socket.create_connection((node.host, port or node.port), timeout_s)
+    context = getattr(node, "ssl_context", None)
+    return context.wrap_socket(connection, server_hostname=node.host) if context else connection
+
+
 class Node:
     host = "127.0.0.1"
 
@@ -131,7 +138,7 @@ class Node:
             return connection.command(*arguments)
 
     def json(self, request, timeout_s=10):
-        with socket.create_connection((self.host, self.port), timeout_s) as connection:
+        with dial(self, timeout_s) as connection:
             connection.sendall(json.dumps(request).encode() + b"\n")
             return json.loads(connection.makefile("rb").readline())
 
@@ -177,7 +184,7 @@ class Connection:
     """A RESP2 connection that sends one request at a time."""
 
     def __init__(self, node, timeout_s=10, port=None):
-        self.socket = socket.create_connection((node.host, port or node.port), timeout_s)
+        self.socket = dial(node, timeout_s, port)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.file = self.socket.makefile("rb")
 
@@ -397,7 +404,7 @@ class JsonConnection:
     """A connection that sends JSON lines one at a time.  Its `command` works like Connection's."""
 
     def __init__(self, node, timeout_s=10):
-        self.socket = socket.create_connection((node.host, node.port), timeout_s)
+        self.socket = dial(node, timeout_s)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.file = self.socket.makefile("rb")
 

@@ -387,7 +387,9 @@ static void tls_nodes(struct checker *checker, const struct doctor_node *node)
 {
     if (option_is(checker, node, "tls-cluster", "optional")) {
         FIND("The node still accepts plain links.", .option = "tls-cluster yes",
-             .advice = "All nodes need their certificates first.", .cause = "tls-cluster");
+             .advice = "All nodes need their certificates first. If all have `port 0` and no "
+                       "`tls-cluster`, `CLUSTER UPGRADE` does this.",
+             .cause = "tls-cluster");
     } else if (option_is(checker, node, "tls-cluster", "no") &&
                option_is(checker, node, "tls-replication", "no")) {
         FIND("Links between nodes are not encrypted.",
@@ -800,9 +802,9 @@ static void upgrade(struct checker *checker, const struct doctor_node *node)
     if (strcmp(step, "none") != 0) {
         FIND(SAY("The nodes run %s, but the cluster version is %s.", release,
                  checker_text(checker, node, FROM_INFO, "minidb_cluster_version")),
-             .advice =
-                 SAY("When all members run and you need no way back, send `CLUSTER UPGRADE`.%s",
-                     second_vote_warning(checker, node)));
+             .advice = SAY("When all members run and you need no way back, %s.%s",
+                           strstr(step, "certificates") != NULL ? step : "send `CLUSTER UPGRADE`",
+                           second_vote_warning(checker, node)));
     }
 }
 

@@ -11,7 +11,7 @@
 #include "base/mem.h"
 #include "base/node_set.h"
 #include "base/version.h"
-#include "config/config_tls.h"
+#include "config/config.h"
 #include "control/cluster.h"
 #include "control/gossip_seal.h"
 #include "control/health/liveness.h"
@@ -19,6 +19,7 @@
 #include "io/io.h"
 #include "io/io_chaos.h"
 #include "io/log.h"
+#include "io/tls/io_tls.h"
 #include "network/peer/peers.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
@@ -191,7 +192,7 @@ static void link_send(const struct cluster *cluster, uint64_t number, struct sli
 /* UDP is not encrypted. */
 static bool must_go_by_link(const struct cluster *cluster, uint64_t number)
 {
-    enum io_tls_mode mode = config_cluster_tls(cluster->config);
+    enum io_tls_mode mode = cluster->tls.mode;
     return mode == IO_TLS_YES ||
            (mode == IO_TLS_OPTIONAL &&
             peers_is_encrypted(cluster->peers, peers_linked(cluster->peers, number, PEER_RAFT)));
@@ -316,7 +317,7 @@ static void packet_take(struct cluster *cluster, struct slice sealed, const stru
 void gossip_on_event(struct cluster *cluster, const struct io_event *event)
 {
     ASSERT(event->kind == IO_EVENT_DATAGRAM);
-    if (config_cluster_tls(cluster->config) != IO_TLS_YES) {
+    if (cluster->tls.mode != IO_TLS_YES) {
         packet_take(cluster, slice_make(event->data, (size_t)event->result), event);
     }
 }

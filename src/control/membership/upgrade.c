@@ -118,9 +118,11 @@ enum upgrade_readiness upgrade_readiness(const struct cluster *cluster, struct b
                       "would be refused), ",
                       (int)full.size, full.data);
     }
+    bool is_unfit = link_tls_holds_upgrade(cluster, advice);
     enum upgrade_readiness readiness = old.size > 0       ? UPGRADE_TOO_OLD
                                        : unheard.size > 0 ? UPGRADE_UNHEARD
                                        : full.size > 0    ? UPGRADE_TOO_FULL
+                                       : is_unfit         ? UPGRADE_UNFIT_FOR_TLS
                                                           : UPGRADE_READY;
     buffer_printf(advice, "%srun CLUSTER UPGRADE", readiness == UPGRADE_READY ? "" : "then ");
     buffer_free(&old);
@@ -162,6 +164,9 @@ static enum upgrade_readiness advise(struct cluster *cluster)
         (void)snprintf(to, UPGRADE_ADVICE_BYTES, "%s",
                        readiness == UPGRADE_TOO_FULL
                            ? "free memory or set maxmemory on the nodes that CLUSTER UPGRADE names"
+                       : readiness == UPGRADE_UNFIT_FOR_TLS
+                           ? "give the nodes that CLUSTER UPGRADE names certificates that serve "
+                             "between nodes, or set tls-cluster no on all nodes"
                            : "let all nodes run minidb " MINIDB_VERSION
                              " (NODES shows which do), then run CLUSTER UPGRADE");
     }

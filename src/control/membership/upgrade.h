@@ -55,6 +55,8 @@ enum upgrade_readiness {
     UPGRADE_TOO_OLD,
     /* A member's machine is so full that the upgrade would stop writes. */
     UPGRADE_TOO_FULL,
+    /* The links are to require TLS, and a member's certificates do not serve for that. */
+    UPGRADE_UNFIT_FOR_TLS,
 };
 /* Returns whether the cluster version could be raised now, and appends to `advice` what the
  * operator has to do next. */

@@ -94,7 +94,8 @@ struct io_socket {
     uint64_t begun_ns;
     /* The time since which the handshake has been waiting for the peer. */
     uint64_t awaited_ns;
-    /* The reason why TLS failed, or NULL.  The text is static or belongs to `stream`. */
+    /* The reason why TLS failed, or NULL.  The text is static, or belongs to `stream` or to
+     * the policy. */
     const char *failure;
     /* Received handshake bytes that are queued and not yet processed. */
     struct buffer stash;
@@ -323,14 +324,15 @@ static void dial_plain(struct io_socket *socket)
 static void decide(struct io_socket *socket, char first)
 {
     const struct io_tls_rule *rule = rule_of(socket);
-    if (first == TLS_FIRST_BYTE && rule->mode != IO_TLS_NO) {
+    if (first == TLS_FIRST_BYTE && rule->mode != IO_TLS_NO && rule->accepting != NULL) {
         const char *name = rule->name[0] != '\0' ? rule->name : NULL;
         socket->stream = tls_stream_new(rule->accepting, name, wire_send, socket);
         socket->state = STATE_HANDSHAKE;
         handshake_time(socket);
     } else if (rule->mode == IO_TLS_YES) {
         (void)wire_send(socket, slice_from(rule->refusal));
-        socket_fail(socket, "the other side does not speak TLS");
+        socket_fail(socket,
+                    rule->accepting != NULL ? "the other side does not speak TLS" : rule->flaw);
     } else {
         socket->state = STATE_PLAIN;
         handshake_end(socket);
@@ -367,6 +369,8 @@ static bool decrypt(struct io_socket *socket, struct slice bytes, struct io_even
         socket_end(socket, 0);
     } else if (result == TLS_NOT_SPOKEN && rule_of(socket)->mode != IO_TLS_YES) {
         dial_plain(socket);
+    } else if (result == TLS_NOT_SPOKEN && rule_of(socket)->unspoken != NULL) {
+        socket_fail(socket, rule_of(socket)->unspoken);
     } else if (result != TLS_OPEN) {
         socket_fail(socket, tls_stream_failure(socket->stream));
     }
@@ -446,6 +450,10 @@ static bool on_connect(struct io_socket *socket, struct io_event *event)
         socket->state = event->result < 0 ? socket->state : STATE_PLAIN;
         socket->owes_connect = false;
         return true;
+    }
+    if (rule->dialing == NULL) {
+        socket_fail(socket, rule->flaw);
+        return false;
     }
     const char *name = rule->name[0] != '\0' ? rule->name : socket->host.data;
     socket->stream = tls_stream_new(rule->dialing, name, wire_send, socket);
@@ -858,6 +866,12 @@ void io_tls_set_policy(struct io_tls *tls, const struct io_tls_policy *policy)
     ASSERT(policy->rules[IO_ROLE_NONE].mode == IO_TLS_NO);
     io_tls_policy_release(&tls->policy);
     tls->policy = *policy;
+}
+
+void io_tls_set_mode(struct io_tls *tls, enum io_role role, enum io_tls_mode mode)
+{
+    ASSERT(role != IO_ROLE_NONE);
+    tls->policy.rules[role].mode = mode;
 }
 
 const struct io_tls_policy *io_tls_policy(const struct io_tls *tls)

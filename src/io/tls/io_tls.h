@@ -33,6 +33,12 @@ struct io_tls_rule {
     struct tls_context *accepting, *dialing;
     /* The static text that is sent to a peer that connects without TLS where it is required. */
     const char *refusal;
+    /* The static reason that is given if a dialed peer does not speak TLS where it is required, or
+     * NULL for the usual one. */
+    const char *unspoken;
+    /* The reason why peers would refuse this rule's certificates, or "".  If the rule has no
+     * contexts, each connection that needs TLS fails with this reason. */
+    char flaw[256];
     /* The name for which the peer's certificate must be issued.  If it is "", an outgoing
      * connection expects the dialled host. */
     char name[256];
@@ -57,6 +63,8 @@ struct io_tls *io_tls_find(struct io *io);
 /* Sets the TLS policy for handshakes that begin from now on, and takes over the policy's references
  * to its contexts. */
 void io_tls_set_policy(struct io_tls *tls, const struct io_tls_policy *policy);
+/* Changes the mode of one role for connections that begin from now on. */
+void io_tls_set_mode(struct io_tls *tls, enum io_role role, enum io_tls_mode mode);
 const struct io_tls_policy *io_tls_policy(const struct io_tls *tls);
 void io_tls_policy_release(struct io_tls_policy *policy);
 const struct io_tls_stats *io_tls_stats(const struct io_tls *tls);

@@ -74,6 +74,7 @@ static const struct {
     { "*Otls-port=0;*Ounixsocket=s;2Oslot-port=1;3Oport=7001;", "tls-clients on 2, 3", "" },
     { "*Otls-cluster=no;1Otls-replication=yes;", "tls-nodes on 2, 3", "" },
     { "1Otls-cluster=optional;", "tls-nodes on 1", "SET tls-cluster yes" },
+    { "2Iminidb_upgrade=give 2 certificates;", "upgrade", "way back, give 2 certificates." },
     { "1Itls_server_cert_expires_in_seconds=864000;", "certificate on 1", "10.0 days" },
     { "1Itls_ca_cert_expires_in_seconds=-5;", "certificate on 1", "has expired" },
     { "1Itls_reload_failed=1;", "certificate on 1", "refused" },
