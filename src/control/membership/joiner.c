@@ -244,6 +244,7 @@ static bool welcome_take(struct cluster *cluster, struct slice body)
         waits(cluster, "malformed reply to the join request; check the versions of both nodes");
         return false;
     }
+    link_tls_on_welcome(cluster, hello);
     return !cluster->meta.is_outside || cluster_admitted(cluster, &joiner->welcome) >= 0;
 }
 
