@@ -358,6 +358,8 @@ enum {
     PEER_DIALED_MAX = 128,         /* outgoing links for snapshots and for joining */
     PEER_STRANGERS_MAX = 32, /* accepted, not yet let in: the oldest makes way for the newest */
     PEER_JOINS_MAX = 8,      /* accepted PEER_JOIN links: nodes join one by one */
+    JOIN_PASSWORDS_MAX = 16, /* that a joining node tries, and of one user that a member accepts */
+    JOIN_PASSWORD_BYTES_MAX = 2000,
     PEER_RAFT_QUEUE_BYTES_MAX = 8 << 20, /* unsent bytes of a link at which it takes no further */
     PEER_CLIENT_QUEUE_BYTES_MAX = 8 << 20,
     PEER_BULK_QUEUE_BYTES_MAX = 2 << 20, /* enough to keep the wire busy; the rest waits on disk */
