@@ -295,6 +295,15 @@ static bool include(struct reading *reading, const struct slice *words, int64_t 
     return ok;
 }
 
+void config_user_password_keep(struct slice user, struct slice rule, struct buffer *out)
+{
+    if (slice_begins(rule, ">") && memchr(rule.data, '\0', rule.size) == NULL &&
+        memchr(user.data, '\0', user.size) == NULL) {
+        buffer_printf(out, "%.*s%c%.*s%c", (int)user.size, user.data, '\0', (int)rule.size - 1,
+                      rule.data + 1, '\0');
+    }
+}
+
 /* Kept for the node, which knows the commands.  Only a password may have spaces in it, or be any
  * bytes: it is kept as its hash. */
 static bool user_take(struct reading *reading, const struct slice *words, int64_t count,
@@ -304,6 +313,7 @@ static bool user_take(struct reading *reading, const struct slice *words, int64_
     for (int64_t i = 0; i < count; i++) {
         struct slice word = words[i];
         if (i >= 2 && word.size > 0 && (word.data[0] == '>' || word.data[0] == '<')) {
+            config_user_password_keep(words[1], word, &reading->config->user_passwords);
             uint8_t hash[SHA256_BYTES];
             sha256(&(struct slice){ word.data + 1, word.size - 1 }, 1, hash);
             buffer_append_byte(lines, word.data[0] == '>' ? '#' : '!');
