@@ -58,8 +58,7 @@ static bool is_set(const char *option)
     return option != NULL && option[0] != '\0';
 }
 
-/* Returns true if a new connection is logged in as `default` without giving a password. */
-static bool acl_is_open(const struct acl *acl)
+bool acl_is_open(const struct acl *acl)
 {
     const struct acl_user *user = acl->default_user;
     return user->is_on && user->needs_no_password && !is_set(acl->password);

@@ -58,6 +58,8 @@ void acl_follow_databases(struct host *host);
  * changed. */
 void acl_follow_options(struct host *host);
 
+/* Returns true if a new connection is logged in as `default` without giving a password. */
+bool acl_is_open(const struct acl *acl);
 const struct acl_user *acl_user_of(const struct acl *acl, const struct conn_info *info);
 /* Logs the connection in as the named user.  Returns false, and records the failure, if the user is
  * unknown or off, or the password is wrong. */
