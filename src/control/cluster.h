@@ -24,6 +24,7 @@
 #include "control/clients/busy_script_broadcast.h"
 #include "control/health/disk_full_stall_detector.h"
 #include "control/leaders/sentinel_switchover.h"
+#include "control/membership/cluster_key.h"
 #include "control/membership/link_tls.h"
 #include "control/membership/peer_rediscovery.h"
 #include "control/membership/upgrade.h"
@@ -42,6 +43,7 @@
 #include "partition/memory/follower_lru_reports.h"
 #include "storage/data_dir.h"
 
+struct acl;
 struct admission;
 struct asks;
 struct wait_replicas;
@@ -86,6 +88,8 @@ struct cluster {
     struct log *log;
     struct shard *shard;
     struct dispatch *dispatch;
+    /* The users that are in force at this node. */
+    const struct acl *acl;
     /* The server for client connections, or NULL until the node listens for clients. */
     struct server *server;
     /* The snapshot writer, or NULL until the node has loaded its data. */
@@ -111,6 +115,7 @@ struct cluster {
     struct peers *peers;
     struct joiner *joiner;
     struct admission *admission;
+    struct cluster_key key;
     /* The pending requests to replace a member, indexed by that member's position in the list of
      * members. */
     struct pending_replacement pending_replacements[MEMBERS_MAX];

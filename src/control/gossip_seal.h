@@ -2,9 +2,9 @@
  * gossip_seal.h — packets of gossip are authenticated: HMAC-SHA-256 with the cluster's key, of
  * which 16 bytes follow the packet.
  *
- * The key comes from the option cluster-secret; without one, from the hash seed, which every member
- * is given when it joins (and whoever wants to join needs the password).  Either way the cluster's
- * id goes into it, so two clusters with one secret do not hear each other.
+ * The key comes from the option cluster-secret, or else from the text of the cluster's random key
+ * (membership/cluster_key.h).  Below cluster version 0.9 the hash seed takes the place of that.
+ * The cluster's id always goes into it, so two clusters with one secret do not hear each other.
  */
 #pragma once
 

@@ -655,6 +655,7 @@ int node_start(struct node *node, struct config *config, struct io *io, struct l
     if (status < 0) {
         return status;
     }
+    node->cluster.acl = node->acl;
     if (config->appendonly) {
         status = open_data_dir(node, error, error_size);
     } else {

@@ -86,11 +86,19 @@ static void seals_make(const struct cluster *cluster, struct gossip *gossip)
 {
     const struct config *config = cluster->config;
     const struct data_dir_meta *meta = &cluster->meta;
-    gossip->seal = gossip_seal_new(config->cluster_secret, meta->cluster_id, meta->hash_seed);
+    const char *secret = config->cluster_secret;
+    const char *also = config->cluster_secret_also[0] != '\0' ? config->cluster_secret_also : NULL;
+    char key[PEER_KEY_TEXT_BYTES];
+    if (secret[0] == '\0' && cluster->key.own.rank != PEER_KEY_NONE) {
+        /* Members change from the hash seed to the key one by one, so both count meanwhile. */
+        bool is_demanded = peer_key_is_demanded(cluster->key.own.rank);
+        peer_key_text(&cluster->key.own, key);
+        secret = is_demanded ? key : "";
+        also = !is_demanded ? key : cluster->key.grace_ms != 0 ? "" : NULL;
+    }
+    gossip->seal = gossip_seal_new(secret, meta->cluster_id, meta->hash_seed);
     gossip->seal_also =
-        config->cluster_secret_also[0] == '\0'
-            ? NULL
-            : gossip_seal_new(config->cluster_secret_also, meta->cluster_id, meta->hash_seed);
+        also != NULL ? gossip_seal_new(also, meta->cluster_id, meta->hash_seed) : NULL;
 }
 
 static void seals_free(struct gossip *gossip)

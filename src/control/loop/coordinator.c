@@ -118,7 +118,7 @@ bool coordinator_on_peer_event(struct cluster *cluster, const struct peer_event 
             (leadership_on_frame(cluster, event) || wait_replicas_on_frame(cluster->acks, event) ||
              removal_on_frame(cluster, event) || trouble_on_frame(cluster, event) ||
              vitals_on_frame(cluster, event) || demand_on_frame(cluster, event) ||
-             switchover_on_frame(cluster, event) ||
+             switchover_on_frame(cluster, event) || cluster_key_on_frame(cluster, event) ||
              distances_on_frame(cluster->distances, cluster, event) ||
              budget_on_frame(&cluster->dispatch->evict->budget, event) ||
              use_reports_on_frame(cluster->shard, event) ||
@@ -175,6 +175,7 @@ void coordinator_step(struct cluster *cluster)
     disk_watch_step(cluster, late_ms);
     trouble_step(cluster);
     seek_step(cluster);
+    cluster_key_step(cluster);
     intake_step(cluster, rebalance_leads_moves(cluster));
     rebalance_step(cluster);
     leadership_step(cluster);

@@ -259,8 +259,8 @@ static void step(struct cluster *cluster)
 
 static void join_step(struct cluster *cluster)
 {
-    if (UNLIKELY(cluster->meta.is_outside)) {
-        joiner_step(cluster, io_clock_ns(cluster->io));
+    if (cluster->meta.is_clustered) {
+        joiner_step(cluster);
     }
     for (uint32_t at = UINT32_MAX; admission_step(cluster, &at);) {
         admission_founded(cluster, at, cluster_begin(cluster));

@@ -11,6 +11,7 @@
 #include "config/config.h"
 #include "control/cluster.h"
 #include "control/health/liveness.h"
+#include "control/membership/join_gate.h"
 #include "control/membership/join_wire.h"
 #include "io/io.h"
 #include "io/log.h"
@@ -18,6 +19,7 @@
 #include "partition/shard.h"
 #include "replication/consensus.h"
 #include "request/front/front.h"
+#include "services/acl/acl.h"
 
 #include <stdio.h>
 
@@ -36,6 +38,9 @@ struct join_ask {
     enum ask_state state;
     uint64_t link;
     struct member member;
+    /* True if the request came sealed.  The welcome is then sealed with `session`. */
+    bool is_sealed;
+    struct join_session session;
     /* The time, by io_clock_ns, at which the join request arrived. */
     uint64_t since_ns;
     uint64_t until_ms;
@@ -45,6 +50,7 @@ struct join_ask {
 };
 
 struct admission {
+    struct join_gate *gate;
     struct join_ask asks[PEER_JOINS_MAX];
     uint32_t asks_count;
     /* True if this module has paused the clients' writes, and has to end that pause. */
@@ -55,11 +61,14 @@ struct admission {
 
 struct admission *admission_new(void)
 {
-    return mem_zalloc(sizeof(struct admission));
+    struct admission *admission = mem_zalloc(sizeof(*admission));
+    admission->gate = join_gate_new();
+    return admission;
 }
 
 void admission_free(struct admission *admission)
 {
+    join_gate_free(admission->gate);
     mem_free(admission);
 }
 
@@ -117,6 +126,22 @@ static void redirect(struct cluster *cluster, struct join_ask *ask, const struct
     answer(cluster, ask, PEER_FRAME_JOIN_REDIRECT, slice_make(body, 2 + size));
 }
 
+/* Answers with the cluster's key, followed by `rest`. */
+static void key_give(struct cluster *cluster, struct join_ask *ask, struct slice rest)
+{
+    struct peer_key key;
+    if (!cluster_key_give(cluster, ask->member.id, ask->link, &key)) {
+        later(cluster, ask, "the node's disk failed; see its log");
+        return;
+    }
+    CLEANUP(buffer_free) struct buffer text = { 0 };
+    CLEANUP(buffer_free) struct buffer body = { 0 };
+    join_key_encode(&key, &text);
+    buffer_append_slice(&text, rest);
+    join_seal(&ask->session, JOIN_SEALS_WELCOME, buffer_slice(&text), &body);
+    answer(cluster, ask, PEER_FRAME_JOIN_SEALED, buffer_slice(&body));
+}
+
 static void welcome(struct cluster *cluster, struct join_ask *ask)
 {
     struct join_welcome welcome = {
@@ -129,7 +154,11 @@ static void welcome(struct cluster *cluster, struct join_ask *ask)
     struct buffer body = { 0 };
     memcpy(welcome.cluster_id, cluster->meta.cluster_id, sizeof(welcome.cluster_id));
     join_welcome_encode(&welcome, &body);
-    answer(cluster, ask, PEER_FRAME_JOIN_WELCOME, buffer_slice(&body));
+    if (ask->is_sealed) {
+        key_give(cluster, ask, buffer_slice(&body));
+    } else {
+        answer(cluster, ask, PEER_FRAME_JOIN_WELCOME, buffer_slice(&body));
+    }
     buffer_free(&body);
     log_event(cluster->log, LOG_DEBUG, "join_welcomed", LOG_STR("node", ask->member.id));
 }
@@ -149,8 +178,8 @@ static bool passwords_match(struct slice given, const char *own)
            (shown.size > 0 && slice_equal(text_without_mark(given), shown));
 }
 
-/* Returns true if `password` is the cluster's password, or the second one that is accepted during a
- * password change. */
+/* Returns true if `password` is requirepass, or the second one that is accepted during a password
+ * change.  Clusters below version 0.9 check no more than that. */
 static bool password_is_good(const struct config *config, struct slice password)
 {
     bool has_second = config->requirepass_also[0] != '\0';
@@ -158,14 +187,60 @@ static bool password_is_good(const struct config *config, struct slice password)
            (has_second && passwords_match(password, config->requirepass_also));
 }
 
-static void ask_take(struct cluster *cluster, uint64_t link, struct slice body)
+/* Queues a request whose node has proved itself, unless its options rule it out. */
+static void ask_queue(struct cluster *cluster, struct join_ask *ask,
+                      const struct join_question *question)
 {
     struct admission *admission = cluster->admission;
-    struct join_ask ask = { .link = link,
-                            .since_ns = io_clock_ns(cluster->io),
-                            .until_ms = cluster->shard->timer_ms + PROPOSED_WAIT_MS };
-    struct join_question question;
     char text[JOIN_REASON_BYTES];
+    const struct peer_hello *hello = peers_hello(cluster->peers, ask->link);
+    cluster_client_host_set(cluster, &ask->member, hello != NULL ? hello->client_host : "");
+    if (question->partitions != 0 && question->partitions != cluster->meta.partitions) {
+        (void)snprintf(text, sizeof(text), "the cluster has %u partitions, not %u (--partitions)",
+                       cluster->meta.partitions, question->partitions);
+        refuse(cluster, ask, text);
+    } else if (!families_satisfy(&cluster->meta.families, question->together)) {
+        (void)snprintf(text, sizeof(text),
+                       "--together differs: the cluster was founded with '%.300s'",
+                       cluster->meta.families.text);
+        refuse(cluster, ask, text);
+    } else if (cluster->is_stopping || admission->asks_count == PEER_JOINS_MAX) {
+        later(cluster, ask, cluster->is_stopping ? "stopping" : "others are joining right now");
+    } else {
+        log_event(cluster->log, LOG_INFO, "join_asked", LOG_STR("node", ask->member.id),
+                  LOG_STR("host", ask->member.host), LOG_U64("port", ask->member.cluster_port));
+        claim_note(cluster, &ask->member, ask->link);
+        ask->since_ns = io_clock_ns(cluster->io);
+        ask->until_ms = cluster->shard->timer_ms + PROPOSED_WAIT_MS;
+        admission->asks[admission->asks_count++] = *ask;
+    }
+}
+
+static void sealed_take(struct cluster *cluster, struct join_ask *ask, struct slice text)
+{
+    struct join_question question;
+    if (text.size == 0 || !join_ask_decode(slice_make(text.data + 1, text.size - 1), &question)) {
+        refuse(cluster, ask, JOIN_MALFORMED_TEXT);
+        return;
+    }
+    ask->member = question.member;
+    if ((text.data[0] & JOIN_WANTS_ONLY_KEY) != 0 && cluster->meta.is_clustered) {
+        key_give(cluster, ask, slice_from(""));
+    } else if ((text.data[0] & JOIN_WANTS_ONLY_KEY) != 0) {
+        later(cluster, ask, "the node is alone, and has no key");
+    } else if ((text.data[0] & JOIN_HAS_REQUIREPASS) != 0 && acl_is_open(cluster->acl)) {
+        /* It would take the cluster's users, and serve clients without its password. */
+        refuse(cluster, ask, JOIN_NO_PASSWORD_TEXT);
+    } else {
+        ask_queue(cluster, ask, &question);
+    }
+}
+
+static void plain_take(struct cluster *cluster, uint64_t link, struct slice body)
+{
+    const struct admission *admission = cluster->admission;
+    struct join_ask ask = { .link = link };
+    struct join_question question;
     for (uint32_t i = 0; i < admission->asks_count; i++) {
         if (admission->asks[i].link == link) {
             /* This link already has a pending join request. */
@@ -173,53 +248,33 @@ static void ask_take(struct cluster *cluster, uint64_t link, struct slice body)
         }
     }
     if (!join_ask_decode(body, &question)) {
-        refuse(cluster, &ask, "malformed join request; check the versions of both nodes");
+        refuse(cluster, &ask, JOIN_MALFORMED_TEXT);
         return;
     }
     ask.member = question.member;
-    const struct peer_hello *hello = peers_hello(cluster->peers, link);
-    cluster_client_host_set(cluster, &ask.member, hello != NULL ? hello->client_host : "");
-    if (question.partitions != 0 && question.partitions != cluster->meta.partitions) {
-        (void)snprintf(text, sizeof(text), "the cluster has %u partitions, not %u (--partitions)",
-                       cluster->meta.partitions, question.partitions);
-        refuse(cluster, &ask, text);
+    if (feature_is_on(cluster->meta.cluster_version, FEATURE_PROVED_JOINS)) {
+        later(cluster, &ask, "the cluster has been upgraded, and needs another kind of request");
     } else if (!password_is_good(cluster->config, question.password)) {
         refuse(cluster, &ask, "requirepass differs: all nodes of a cluster have the same one");
-    } else if (!families_satisfy(&cluster->meta.families, question.together)) {
-        (void)snprintf(text, sizeof(text),
-                       "--together differs: the cluster was founded with '%.300s'",
-                       cluster->meta.families.text);
-        refuse(cluster, &ask, text);
-    } else if (cluster->is_stopping || admission->asks_count == PEER_JOINS_MAX) {
-        later(cluster, &ask, cluster->is_stopping ? "stopping" : "others are joining right now");
     } else {
-        log_event(cluster->log, LOG_INFO, "join_asked", LOG_STR("node", ask.member.id),
-                  LOG_STR("host", ask.member.host), LOG_U64("port", ask.member.cluster_port));
-        claim_note(cluster, &ask.member, link);
-        admission->asks[admission->asks_count++] = ask;
+        ask_queue(cluster, &ask, &question);
     }
 }
 
 void admission_on_event(struct cluster *cluster, const struct peer_event *event)
 {
     struct admission *admission = cluster->admission;
-    switch (event->kind) {
-    case PEER_EVENT_UP:
-        break;
-    case PEER_EVENT_DOWN:
-        for (uint32_t i = admission->asks_count; i-- > 0;) {
-            if (admission->asks[i].link == event->link) {
-                ask_remove(admission, i);
-            }
+    struct join_ask ask = { .link = event->link, .is_sealed = true };
+    CLEANUP(buffer_free) struct buffer text = { 0 };
+    if (event->kind == PEER_EVENT_FRAME && event->frame_kind == PEER_FRAME_JOIN_ASK) {
+        plain_take(cluster, event->link, event->body);
+    } else if (join_gate_on_event(cluster, admission->gate, event, &text, &ask.session)) {
+        sealed_take(cluster, &ask, buffer_slice(&text));
+    }
+    for (uint32_t i = admission->asks_count; event->kind == PEER_EVENT_DOWN && i-- > 0;) {
+        if (admission->asks[i].link == event->link) {
+            ask_remove(admission, i);
         }
-        break;
-    case PEER_EVENT_FRAME:
-        if (event->frame_kind == PEER_FRAME_JOIN_ASK) {
-            ask_take(cluster, event->link, event->body);
-        } else {
-            peers_close(cluster->peers, event->link);
-        }
-        break;
     }
 }
 
@@ -411,6 +466,7 @@ static void pause_end(struct cluster *cluster)
 bool admission_step(struct cluster *cluster, uint32_t *at)
 {
     struct admission *admission = cluster->admission;
+    join_gate_step(cluster, admission->gate);
     *at = *at < admission->asks_count ? *at : admission->asks_count;
     while (UNLIKELY(*at > 0)) {
         struct join_ask *ask = &admission->asks[--*at];

@@ -1,6 +1,6 @@
 /*
  * admission.h — handles a new node's request to join the cluster, on the member that receives it
- * (joiner.h has the protocol).
+ * (joiner.h has the protocol).  A request gets here once its node has proved itself (join_gate.h).
  *
  * Each request is a state machine in memory.  A crash may lose it, since the new node asks again.
  *

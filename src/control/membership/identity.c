@@ -278,7 +278,7 @@ static const struct member *unheard_member(const struct cluster *cluster)
         const char *trouble = peers_trouble(cluster->peers, member->number, PEER_RAFT);
         bool is_given_up = !cluster->meta.stays_copy && (trouble[0] != '\0' || is_over);
         bool is_heard = peers_linked(cluster->peers, member->number, PEER_RAFT) != 0 || is_given_up;
-        if (!is_heard || peers_is_contested(trouble)) {
+        if (!is_heard || peers_is_contested(trouble) || peers_lacks_key(trouble)) {
             return member; /* contested: however long it takes, or two of us might count */
         }
     }

@@ -98,3 +98,23 @@ bool join_welcome_decode(struct slice body, struct join_welcome *out_welcome)
     return is_count && memcmp(out_welcome->cluster_id, none, sizeof(none)) != 0 &&
            meta_state_decode(wire.left, &out_welcome->members, &out_welcome->users);
 }
+
+void join_key_encode(const struct peer_key *key, struct buffer *out)
+{
+    buffer_append_byte(out, (char)key->rank);
+    buffer_append(out, key->bytes, sizeof(key->bytes));
+}
+
+bool join_key_decode(struct slice *body, struct peer_key *out_key)
+{
+    struct wire wire = wire_of(*body);
+    unsigned rank = (unsigned)wire_fixed(&wire, 1);
+    struct slice bytes = wire_bytes(&wire, sizeof(out_key->bytes));
+    if (wire.has_failed || !peer_key_is_shared(rank)) {
+        return false;
+    }
+    out_key->rank = (enum peer_key_rank)rank;
+    memcpy(out_key->bytes, bytes.data, bytes.size);
+    *body = wire.left;
+    return true;
+}

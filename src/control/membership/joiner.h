@@ -14,6 +14,11 @@
  *   JOIN_REFUSED  <───────────────   an operator must change something, such as the password
  *   JOIN_TAKEN    <───────────────   a running node has this id, so the new node exits
  *
+ * From cluster version 0.9 on, the new node first proves a password where it must (join_gate.h).
+ * It tries each of its own on a link of its own, until one is not DENIED.  ASK and WELCOME are then
+ * sealed, and the WELCOME comes with the cluster's key.  A node that has a password joins only by
+ * way of a member that proves to know it too.
+ *
  *                 dials                  a valid WELCOME
  *   RESTING  ───────────────>  ASKING  ──────────────────>  WELCOMED
  *            <───────────────
@@ -29,6 +34,8 @@
  * A member whose data directory is a copy joins again under a new incarnation (identity.h).  It
  * first asks the members that it remembers, and meanwhile serves reads at consistency ANY.
  *
+ * A member that lacks the cluster's key asks for that alone, in the same way (cluster_key.h).
+ *
  * Read next: admission.h, join_wire.h, meta/members.h.
  */
 #pragma once
@@ -40,12 +47,13 @@ struct io_event;
 struct joiner;
 struct peer_event;
 
-struct joiner *joiner_new(void);
+/* Reads the passwords that the node may have to show, so only a starting node may call it. */
+struct joiner *joiner_new(const struct cluster *cluster);
 void joiner_free(struct joiner *joiner);
 
-/* These two functions drive the join requests of a member that rejoins under a new incarnation.
- * The events are those of outgoing JOIN links. */
-void joiner_step(struct cluster *cluster, uint64_t now_ns);
+/* These two functions drive the requests of a member that rejoins under a new incarnation, or lacks
+ * the cluster's key.  The events are those of outgoing JOIN links. */
+void joiner_step(struct cluster *cluster);
 void joiner_on_event(struct cluster *cluster, const struct peer_event *event);
 
 /* These two functions are the whole event loop of a node that has not joined yet.  joiner_run_once

@@ -39,7 +39,8 @@ static bool rise(struct cluster *cluster, uint8_t version)
     uint16_t databases = cluster->meta.databases;
     cluster->meta.cluster_version = version;
     database_count_take_option(cluster);
-    if (cluster->data_dir != NULL && meta_file_write(cluster) < 0) {
+    if (!cluster_key_propose(cluster, version) ||
+        (cluster->data_dir != NULL && meta_file_write(cluster) < 0)) {
         cluster->meta.cluster_version = before;
         cluster->meta.databases = databases;
         cluster->upgrade.retry_ms = cluster->shard->timer_ms + RETRY_MS;
@@ -49,6 +50,7 @@ static bool rise(struct cluster *cluster, uint8_t version)
     limit_requests(cluster);
     cluster->upgrade = (struct upgrade){ .was_ready = false };
     cluster_say_hello(cluster);
+    cluster_key_use(cluster);
     log_event(cluster->log, LOG_INFO, "upgraded",
               LOG_STR("cluster_version", version_name(version).text),
               LOG_STR("meaning", "earlier releases neither join nor open this data any more"));

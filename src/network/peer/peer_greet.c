@@ -5,11 +5,11 @@
  * and can be pushed out by a newer one.  Both sides check the same: the cluster, that the other is
  * a member, and its incarnation.  Who is not let in is told why.
  *
- * With a cluster-secret the HELLOs only say what is to be proved: whatever has an effect (a link
+ * With a secret or a key the HELLOs only say what is to be proved: whatever has an effect (a link
  * that is replaced, a member taken in, the word that we were removed) waits for the proof, and what
  * was checked before is checked again, for time has passed.  Refusals of a HELLO are proved too.
  *
- * Read next: peer_link.h, peer_proof.h, protocol_peer.h.
+ * Read next: peer_link.h, peer_proof.h, peer_key_check.c, protocol_peer.h.
  */
 #include "network/peer/peer_link.h"
 
@@ -83,8 +83,9 @@ void peers_greet_first(struct peer_link *link)
 {
     ASSERT(link->is_outgoing);
     size_t hello_at = link->output.size; /* after the proof for a relay, if there is one */
+    link->proof = link_proof_choose(link);
     link_say_hello(link);
-    if (link->peers->key != NULL) {
+    if (link->proof != PROOF_OF_NOTHING) {
         buffer_append(&link->said, link->output.data + hello_at, link->output.size - hello_at);
     }
 }
@@ -219,14 +220,34 @@ static const char *hello_check(struct peer_link *link, const char **out_text)
 
 static const char *secret_check(const struct peer_link *link, const char **out_text)
 {
-    bool has_secret = link->peers->key != NULL;
-    bool has_nonce = link->hello.nonce[0] != '\0';
+    bool has_secret = link->peers->secret != NULL;
+    bool has_nonce = link->hello.nonce[0] != '\0' && !link->hello.proves_key;
     if (has_secret == has_nonce) {
         return NULL;
     }
     *out_text = has_secret ? "a cluster-secret is wanted here, and the dialing node has none"
                            : "no cluster-secret is known here, and the dialing node has one";
     return "SECRET";
+}
+
+/* Refuses a link that has to prove the cluster's key and cannot.  A node with another key believes
+ * no verdict, so it is told first to ask for ours. */
+static const char *key_check(const struct peer_link *link, const char **out_text)
+{
+    if (!link_lacks_key(link)) {
+        return NULL;
+    }
+    const char *code = stranger_check(link, out_text);
+    if (code != NULL && (strcmp(code, "CLUSTER") == 0 || link->hello.key_rank == PEER_KEY_NONE)) {
+        return code;
+    }
+    code = peers_version_check(link->peers, &link->hello, out_text);
+    return code != NULL ? code : link_key_refusal(link, out_text);
+}
+
+static struct hmac *proof_key(const struct peer_link *link)
+{
+    return link->proof == PROOF_OF_SECRET ? link->peers->secret : link->peers->key;
 }
 
 static void proof_say(struct peer_link *link, const uint8_t proof[PEER_PROOF_BYTES])
@@ -240,7 +261,7 @@ static void proof_say(struct peer_link *link, const uint8_t proof[PEER_PROOF_BYT
 static void answer_prove(struct peer_link *link, struct slice line, size_t answer_at)
 {
     struct slice answer = slice_make(link->output.data + answer_at, link->output.size - answer_at);
-    peer_proofs_make(link->peers->key, line, answer, &link->proofs);
+    peer_proofs_make(proof_key(link), line, answer, &link->proofs);
     proof_say(link, link->proofs.accepting);
 }
 
@@ -318,7 +339,9 @@ static void hello_take(struct peer_link *link, const struct heard *heard)
     size_t answer_at = link->output.size;
     const char *text = "";
     const char *code = secret_check(link, &text);
-    bool is_proved = code == NULL && link->peers->key != NULL;
+    link->proof = code == NULL ? link_proof_choose(link) : PROOF_OF_NOTHING;
+    bool is_proved = link->proof != PROOF_OF_NOTHING;
+    code = code != NULL ? code : key_check(link, &text);
     code = code != NULL ? code : hello_check(link, &text);
     if (code != NULL) {
         link_refuse(link, code, text);
@@ -349,7 +372,7 @@ static void hello_proved(struct peer_link *link)
 
 /* ── the dialing side ────────────────────────────────────────────────────────────────────────── */
 
-/* They have said who they are, and proved it where there is a secret. */
+/* They have said who they are, and proved what there is to prove. */
 static void answer_admit(struct peer_link *link)
 {
     const struct peer_hello *hello = &link->hello;
@@ -375,7 +398,7 @@ static void answer_admit(struct peer_link *link)
         return; /* another data directory answered than was dialed: it is dialed anew */
     }
     peers_witness_admit(link);
-    if (link->peers->key != NULL) {
+    if (link->proof != PROOF_OF_NOTHING) {
         proof_say(link, link->proofs.dialing);
     }
     if (link->channel == PEER_RELAY && tunnel_on_greeted(link)) {
@@ -390,10 +413,10 @@ static void answer_admit(struct peer_link *link)
 /* A proof of this answer is to come. */
 static void answer_await_proof(struct peer_link *link, struct slice line)
 {
-    peer_proofs_make(link->peers->key, buffer_slice(&link->said), line, &link->proofs);
-    link->has_also = link->peers->key_also != NULL;
+    peer_proofs_make(proof_key(link), buffer_slice(&link->said), line, &link->proofs);
+    link->has_also = link->peers->secret_also != NULL;
     if (link->has_also) {
-        peer_proofs_make(link->peers->key_also, buffer_slice(&link->said), line,
+        peer_proofs_make(link->peers->secret_also, buffer_slice(&link->said), line,
                          &link->proofs_also);
     }
     buffer_free(&link->said);
@@ -420,7 +443,16 @@ static void answer_bad(struct peer_link *link, const struct heard *heard)
     if (!is_self) { /* an address among its seeds is its own: no trouble */
         peers_complain(link, heard->error);
     }
-    if (is_verdict && link->peers->key != NULL) {
+    if (is_refusal && peers_lacks_key(heard->error)) {
+        peers_note_key_holder(link->peers, link->number);
+    }
+    bool needs_proof = link->proof == PROOF_OF_SECRET;
+    if (link->proof == PROOF_OF_KEY && peers_demands_key(link->peers)) {
+        /* A node that asks to join may have another key, and is only ever told of a twin. */
+        needs_proof =
+            link->channel != PEER_JOIN || peers_verdict_of(heard->error) != PEER_VERDICT_TWIN;
+    }
+    if (is_verdict && needs_proof) {
         (void)snprintf(link->reason, sizeof(link->reason), "%s", heard->error);
         answer_await_proof(link, heard->line);
         return;
@@ -442,12 +474,22 @@ static void answer_take(struct peer_link *link, const struct heard *heard)
         return;
     }
     link->hello = heard->hello;
-    if (link->peers->key == NULL) {
-        answer_admit(link);
-    } else if (link->hello.nonce[0] == '\0') {
-        link_refuse(link, "SECRET", "the accepting node proves no cluster-secret");
-    } else {
+    if (link->proof != PROOF_OF_NOTHING && link->hello.nonce[0] != '\0') {
         answer_await_proof(link, heard->line);
+        return;
+    }
+    if (link->proof == PROOF_OF_SECRET) {
+        link_refuse(link, "SECRET", "the accepting node proves no cluster-secret");
+        return;
+    }
+    link->proof = PROOF_OF_NOTHING;
+    buffer_free(&link->said);
+    if (link_lacks_key(link)) {
+        const char *text = "the accepting node does not prove the cluster's key";
+        peers_complain(link, text);
+        link_down(link, text);
+    } else {
+        answer_admit(link);
     }
 }
 

@@ -124,7 +124,11 @@ void link_say_hello(struct peer_link *link)
         hello.tunnel_to = link->tunnel.to;
     }
     hello.uptime_ms = (io_clock_ns(link->peers->io) - link->peers->options.started_ns) / NS_PER_MS;
-    if (link->peers->key != NULL) {
+    memcpy(hello.key, link->peers->key_id, sizeof(hello.key));
+    hello.key_rank = link->peers->key_rank;
+    hello.proves_key = link->proof == PROOF_OF_KEY;
+    link->has_demanded_key = peers_demands_key(link->peers);
+    if (link->proof != PROOF_OF_NOTHING) {
         struct io *io = link->peers->io;
         peer_nonce_make(io_random(io), io_random(io), hello.nonce);
     }
@@ -137,7 +141,7 @@ void link_up(struct peer_link *link)
 {
     struct peers *peers = link->peers;
     const struct peer_hello *self = &peers->options.self;
-    ASSERT(link->state == (peers->key != NULL ? LINK_PROVING : LINK_GREETING));
+    ASSERT(link->state == (link->proof != PROOF_OF_NOTHING ? LINK_PROVING : LINK_GREETING));
     /* Of a JOIN link it is the accepting side's cluster: the other has none yet. */
     uint64_t cluster =
         peer_hello_cluster(link->channel == PEER_JOIN && link->is_outgoing ? &link->hello : self);
@@ -152,6 +156,7 @@ void link_up(struct peer_link *link)
     peers->stats.links_up_total += 1;
     peers_note_evicts(link);
     path_on_up(link);
+    link_key_on_up(link);
 }
 
 /* ── receiving ───────────────────────────────────────────────────────────────────────────────── */
@@ -308,7 +313,7 @@ static enum link_received frame_take(struct peer_link *link, const struct peer_f
         }
         return LINK_RECEIVED_FRAME;
     }
-    if (frame->kind < PEER_KIND_INTERNAL || frame->kind > KIND_WALL ||
+    if (frame->kind < PEER_KIND_INTERNAL || frame->kind > KIND_PROOF ||
         frame->body.size != INTERNAL_BYTES) {
         return frame_bad(link, "a frame of a kind that is unknown here");
     }
@@ -331,6 +336,8 @@ static enum link_received frame_take(struct peer_link *link, const struct peer_f
     }
     if (frame->kind == KIND_WALL) {
         link_hear_wall(link, word, frame->flags);
+    } else if (frame->kind == KIND_PROOF) {
+        link_hear_proof(link, word);
     } else if (frame->kind == KIND_STAMP) {
         if (link->peers->options.clock != NULL && link->channel != PEER_JOIN) {
             stamp_hear(link->peers->options.clock, word);
@@ -393,7 +400,9 @@ char *link_frame_begin(struct peer_link *link, uint8_t kind, size_t body_max)
         return NULL;
     }
     uint16_t version = peers->options.self.cluster_version;
-    ASSERT_SLOW(version == 0 || version_allows(version, KIND_FRAME, kind));
+    /* A node that asks to join goes by the version of the one that it asks. */
+    ASSERT_SLOW(version == 0 || version_allows(version, KIND_FRAME, kind) ||
+                (link->channel == PEER_JOIN && link->is_outgoing));
     if (UNLIKELY(link->told_version < version)) {
         link_tell_version(link);
     }

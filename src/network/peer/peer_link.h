@@ -4,7 +4,7 @@
  *   dialed:    CONNECTING -> GREETING -> UP -> DOWN
  *   accepted:                GREETING -> UP -> DOWN        (refused: GREETING -> CLOSING -> DOWN)
  *
- * With a cluster-secret PROVING lies between GREETING and UP.  The ends of a tunnel greet twice,
+ * With a secret or a key, PROVING lies between GREETING and UP.  The ends of a tunnel greet twice,
  * first the relay and then each other; the relay's two hops are SPLICED instead of UP.
  *
  * Received bytes are parsed where they lie, in the buffer of the io.  Only a line or a frame that
@@ -53,6 +53,7 @@ enum {
     KIND_MOVE,       /* the token of a move (peer_tunnel_to_direct.c) */
     KIND_MOVED,      /* the same */
     KIND_WALL,       /* the sender's wall clock (peer_wall_clock.c) */
+    KIND_PROOF,      /* a late proof of the cluster's key (peer_key_check.c) */
     INTERNAL_BYTES = 8,
 };
 
@@ -70,6 +71,9 @@ enum link_state {
     LINK_CLOSING, /* what is queued is sent, then it is closed */
     LINK_DOWN,
 };
+
+/* What the ends of a link prove to each other. */
+enum link_proof { PROOF_OF_NOTHING, PROOF_OF_SECRET, PROOF_OF_KEY };
 
 /* A link's part in a tunnel (peer_tunnel.c); all zeros for a direct link. */
 struct link_tunnel {
@@ -115,8 +119,13 @@ struct peer_link {
     struct peer_hello hello;    /* the other side's */
     struct peer_memory *memory; /* of the member there; NULL: of nobody (PEER_JOIN) */
     struct peer_route route_in, route_out;
-    struct buffer said;        /* with a secret: our HELLO, until the answer is here (dialed) */
-    struct peer_proofs proofs; /* PROVING */
+    enum link_proof proof;
+    /* True if our HELLO has said that we demand the cluster's key. */
+    bool has_demanded_key;
+    /* The link ends at this time for lack of a late proof.  It is 0 if none is awaited. */
+    uint64_t proof_due_ns;
+    struct buffer said;             /* with a proof: our HELLO, until the answer is here (dialed) */
+    struct peer_proofs proofs;      /* PROVING */
     struct peer_proofs proofs_also; /* dialed: by the other secret that is good; has_also */
     bool has_also;
     bool is_rerouted; /* it was ended for another path */
@@ -199,8 +208,15 @@ struct peers {
     struct io *io;
     struct peers_options options;
     struct prng prng;
-    struct hmac *key;      /* of proofs; NULL: there is no secret */
-    struct hmac *key_also; /* of those whom we dial; NULL: that one only */
+    struct hmac *secret;      /* of proofs; NULL: there is none */
+    struct hmac *secret_also; /* of those whom we dial; NULL: that one only */
+    /* The cluster's key as proofs use it, or NULL if its rank is PEER_KEY_NONE. */
+    struct hmac *key;
+    enum peer_key_rank key_rank;
+    char key_id[33];
+    /* These are what peers_is_key_agreed, peers_wants_key and peers_take_key_holder return. */
+    bool is_key_agreed, wants_key;
+    uint64_t key_holder;
     struct io_socket *listeners[PEER_LISTENERS_MAX];
     uint32_t listeners_count;
     uint16_t port; /* of the first one */
@@ -263,7 +279,7 @@ const char *link_error_text(const struct peer_link *link, int64_t result);
 /* Takes down a link whose connection could not be made, for the negative errno `result`. */
 void link_connect_failed(struct peer_link *link, int64_t result);
 bool link_is_encrypted(const struct peer_link *link);
-/* Queues our HELLO, with a nonce where there is a secret. */
+/* Queues our HELLO, with a nonce if the link has something to prove. */
 void link_say_hello(struct peer_link *link);
 /* The greeting is over. */
 void link_up(struct peer_link *link);
@@ -406,6 +422,20 @@ bool link_hear_version(struct peer_link *link, uint64_t version);
 /* Queues a report of our wall clock if one is due.  The link is a RAFT link that we have dialed. */
 void link_tell_wall(struct peer_link *link);
 void link_hear_wall(struct peer_link *link, uint64_t wall_ms, uint8_t flags);
+
+/* ── peer_key_check.c ────────────────────────────────────────────────────────────────────────── */
+
+bool peers_demands_key(const struct peers *peers);
+/* Returns what a link is to prove.  An accepted link has the other side's HELLO by then. */
+enum link_proof link_proof_choose(const struct peer_link *link);
+/* Returns true if the greeting proves nothing, although one of its ends demands the key. */
+bool link_lacks_key(const struct peer_link *link);
+/* Returns the code and the text with which such a link is refused. */
+const char *link_key_refusal(const struct peer_link *link, const char **out_text);
+/* Notes that this node claims to have a key that outranks ours. */
+void peers_note_key_holder(struct peers *peers, uint64_t number);
+void link_key_on_up(struct peer_link *link);
+void link_hear_proof(struct peer_link *link, uint64_t proof);
 
 /* ── peer_greet.c ────────────────────────────────────────────────────────────────────────────── */
 

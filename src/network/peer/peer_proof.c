@@ -35,6 +35,8 @@ void peer_proofs_make(struct hmac *key, struct slice dialing_line, struct slice 
     hmac_make(key, parts, ARRAY_COUNT(parts), out->accepting);
     parts[0] = slice_from("dialing");
     hmac_make(key, parts, ARRAY_COUNT(parts), out->dialing);
+    parts[0] = slice_from("session");
+    hmac_make(key, parts, ARRAY_COUNT(parts), out->session);
 }
 
 enum peer_proof_result peer_proof_check(struct slice line, const uint8_t expected[PEER_PROOF_BYTES],

@@ -1,6 +1,6 @@
 /*
- * peer_proof.h — both ends of a link prove that they know cluster-secret, and neither says it.
- * Pure: no I/O; nonces are passed in.
+ * peer_proof.h — both ends of a link prove that they know cluster-secret, or else the
+ * cluster's key (peer_key.h), and neither says it.  Pure: no I/O; nonces are passed in.
  *
  *   dialing side                         accepting side
  *   HELLO with nonce D         ───────>
@@ -32,6 +32,8 @@ static_assert((int)PEER_PROOF_BYTES == (int)HMAC_BYTES, "a proof is one code");
 struct peer_proofs {
     uint8_t accepting[PEER_PROOF_BYTES]; /* what the accepting side says */
     uint8_t dialing[PEER_PROOF_BYTES];
+    /* A key for this link alone, which neither side says. */
+    uint8_t session[PEER_PROOF_BYTES];
 };
 
 /* NULL for "": there is no secret. */

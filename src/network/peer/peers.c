@@ -42,8 +42,8 @@ struct peers *peers_new(struct io *io, const struct peers_options *options)
     peers->options = *options;
     peers->options.secret = NULL;
     peers->options.secret_also = NULL;
-    peers->key = peer_proof_key(options->secret);
-    peers->key_also = peer_proof_key(options->secret_also);
+    peers->secret = peer_proof_key(options->secret);
+    peers->secret_also = peer_proof_key(options->secret_also);
     default_set(&peers->options.hello_timeout_ms, 2000);
     default_set(&peers->options.ping_interval_ms, 1000);
     default_set(&peers->options.silence_timeout_ms, 3000);
@@ -71,8 +71,9 @@ void peers_free(struct peers *peers)
             link_free(link);
         }
     }
+    hmac_free(peers->secret);
+    hmac_free(peers->secret_also);
     hmac_free(peers->key);
-    hmac_free(peers->key_also);
     mem_free(peers);
 }
 
@@ -126,12 +127,12 @@ struct peer_link *link_find(const struct peers *peers, uint64_t id)
 
 void peers_set_secret(struct peers *peers, const char *secret, const char *also)
 {
-    ASSERT(peers->key != NULL &&
+    ASSERT(peers->secret != NULL &&
            secret[0] != '\0'); /* else links that are greeting would be at odds */
-    hmac_free(peers->key);
-    hmac_free(peers->key_also);
-    peers->key = peer_proof_key(secret);
-    peers->key_also = peer_proof_key(also);
+    hmac_free(peers->secret);
+    hmac_free(peers->secret_also);
+    peers->secret = peer_proof_key(secret);
+    peers->secret_also = peer_proof_key(also);
 }
 
 void peers_set_self(struct peers *peers, const struct peer_hello *self)
@@ -749,6 +750,8 @@ static void link_tick(struct peer_link *link)
     if (now_ns >= link_silent_since_ns(link) + options->silence_timeout_ms * NS_PER_MS) {
         peers->stats.silences += 1;
         link_down(link, "silent for too long");
+    } else if (link->proof_due_ns != 0 && now_ns >= link->proof_due_ns) {
+        link_down(link, "no proof of the cluster's key in time");
     } else if (now_ns >= link_ping_ns(link)) {
         link_ping(link);
     }
@@ -839,6 +842,15 @@ static void address_print(const struct peer_link *link, char *out, size_t size)
     (void)snprintf(out, size, "?");
     if (link->socket != NULL && link->state != LINK_CONNECTING) {
         io_socket_name(link->peers->io, link->socket, /* remote= */ true, out, size);
+    }
+}
+
+void peers_link_address(const struct peers *peers, uint64_t id, char out[64])
+{
+    const struct peer_link *link = link_find(peers, id);
+    (void)snprintf(out, 64, "?");
+    if (link != NULL) {
+        address_print(link, out, 64);
     }
 }
 

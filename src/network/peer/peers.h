@@ -37,7 +37,8 @@
  *   - Both programs can run at the cluster's version; when it rises, other links end.
  *   - A peer that says nothing for 3 s (options) is DOWN.  Each side says something every second.
  *   - With a secret no link is UP, none is replaced and nobody is taken for a member, and no word
- *     of our removal counts, before the other side has proved that it knows the secret.
+ *     of our removal counts, before the other side has proved that it knows the secret.  Without
+ *     one, the same holds for a key that is demanded (peer_key.h), on all channels but PEER_JOIN.
  *   - Memory is bounded: links (PEER_LINKS_MAX), bytes before HELLO, the queue of a link (its
  *     channel's bound plus one frame), one frame being received per link; of PEER_JOIN links we
  *     accepted at most PEER_JOIN_BYTES_MAX.
@@ -49,6 +50,7 @@
 #include "base/hybrid_clock.h"
 #include "base/majority_clock.h"
 #include "base/slice.h"
+#include "network/peer/peer_key.h"
 #include "network/peer/protocol_peer.h"
 
 #include <stdint.h>
@@ -112,6 +114,18 @@ void peers_set_self(struct peers *peers, const struct peer_hello *self);
  * proof by `also` is as good ("": there is none): so that a cluster can go from one secret to
  * another, node by node.  There was a secret before, and there is one now. */
 void peers_set_secret(struct peers *peers, const char *secret, const char *also);
+/* Sets the cluster's key.  Links that are up stay, if they prove it in time where they must. */
+void peers_set_key(struct peers *peers, const struct peer_key *key);
+/* Returns true if a member has proved the same key as ours, and demands it. */
+bool peers_is_key_agreed(const struct peers *peers);
+/* Returns true if a node has claimed, without proof, to hold a key that outranks ours. */
+bool peers_wants_key(const struct peers *peers);
+/* Returns that node, or 0 if it is unknown, and forgets the claim. */
+uint64_t peers_take_key_holder(struct peers *peers);
+/* Gets a key that only the two ends of a PEER_JOIN link know.  Returns false unless its greeting
+ * has proved the cluster-secret or the cluster's key. */
+[[nodiscard]] bool peers_session_key(const struct peers *peers, uint64_t link_id,
+                                     uint8_t out[PEER_PROOF_BYTES]);
 /* Replaces the list of members (copied; at most PEER_MEMBERS_MAX; may contain ourselves).  Members
  * known before, with the same number, incarnation and address, keep their links; links of nodes
  * that are no members any more are closed (not PEER_JOIN).  Besides these, a node that knows a
@@ -312,12 +326,16 @@ struct peer_link_info {
 /* What the other side of an up link has said of itself; NULL: there is no such link.  Valid until
  * the next peers_ call. */
 const struct peer_hello *peers_hello(const struct peers *peers, uint64_t link_id);
+/* Writes the address of the other end of a link, with its port, or "?". */
+void peers_link_address(const struct peers *peers, uint64_t link_id, char out[64]);
 /* One link after the other: *at is 0 to begin.  False: no more. */
 bool peers_link_next(const struct peers *peers, uint32_t *at, struct peer_link_info *out_info);
 /* Why the link we dial to this member is not up; "" when it is, or nothing has gone wrong yet. */
 const char *peers_trouble(const struct peers *peers, uint64_t number, enum peer_channel channel);
 /* That trouble is another process of this node: it lives, or is being asked whether it does. */
 bool peers_is_contested(const char *trouble);
+/* Returns true if that trouble is that this node lacks the cluster's key. */
+bool peers_lacks_key(const char *trouble);
 /* Returns the latest HELLO with which a member of another cluster has dialed this node, or NULL if
  * none has come since the last call.  It is unproved, even with a secret.  It is valid until the
  * next peers_ call. */

@@ -37,6 +37,7 @@ static const struct hello_member {
     { "tls_trouble", offsetof(struct peer_hello, tls_trouble), PEER_TLS_TROUBLE_BYTES },
     { "zone", offsetof(struct peer_hello, zone), sizeof(((struct peer_hello *)0)->zone) },
     { "nonce", offsetof(struct peer_hello, nonce), sizeof(((struct peer_hello *)0)->nonce) },
+    { "key", offsetof(struct peer_hello, key), sizeof(((struct peer_hello *)0)->key) },
 };
 
 static const struct hello_member hello_numbers[] = {
@@ -64,6 +65,8 @@ static bool may_be_missing(const struct hello_member *member)
            member->offset == offsetof(struct peer_hello, is_machine_full) ||
            member->offset == offsetof(struct peer_hello, evicts) ||
            member->offset == offsetof(struct peer_hello, tls) ||
+           member->offset == offsetof(struct peer_hello, key_rank) ||
+           member->offset == offsetof(struct peer_hello, proves_key) ||
            member->offset == offsetof(struct peer_hello, tunnel_from) ||
            member->offset == offsetof(struct peer_hello, tunnel_to);
 }
@@ -84,6 +87,8 @@ static const struct hello_member hello_shorts[] = {
     { "tls", offsetof(struct peer_hello, tls), sizeof(uint16_t) },
     { "machine_full", offsetof(struct peer_hello, is_machine_full), sizeof(uint16_t) },
     { "evicts", offsetof(struct peer_hello, evicts), sizeof(uint16_t) },
+    { "key_rank", offsetof(struct peer_hello, key_rank), sizeof(uint16_t) },
+    { "proves_key", offsetof(struct peer_hello, proves_key), sizeof(uint16_t) },
 };
 
 enum {
@@ -143,7 +148,7 @@ size_t peer_hello_encode(const struct peer_hello *hello, char *out)
     for (size_t i = 0; i < ARRAY_COUNT(hello_texts); i++) {
         const char *text = base + hello_texts[i].offset;
         if (text[0] != '\0' ||
-            (text != hello->nonce && text != hello->client_host && text != hello->tls_trouble)) {
+            (text != hello->nonce && text != hello->key && text != hello->client_host && text != hello->tls_trouble)) {
             member_set(object, hello_texts[i].name, text_to_json(text));
         }
     }

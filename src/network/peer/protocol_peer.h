@@ -15,8 +15,8 @@
  * Everything is covered by CRC-32C: the header by its own, which is checked before the size in it
  * is believed; the body by the one in the header.  The HELLO line ends with a "crc" of what stands
  * before it; a line without one is accepted (a person types none).  Where there is a cluster-secret
- * the HELLOs carry nonces, and a line from each side proves that it knows the secret
- * (peer_proof.h).
+ * or a key of the cluster, the HELLOs carry nonces, and a line from each side proves that it knows
+ * that (peer_proof.h).
  *
  * Who frames are from and to is repeated in each of them: what was meant for a predecessor with the
  * same address never gets to its successor.
@@ -108,7 +108,12 @@ struct peer_hello {
     char tls_trouble[PEER_TLS_TROUBLE_BYTES];
     char version[32];                  /* of the program: for people */
     char zone[64];                     /* "": none */
-    char nonce[PEER_NONCE_TEXT_BYTES]; /* of this one link; "": without cluster-secret */
+    char nonce[PEER_NONCE_TEXT_BYTES]; /* of this one link; "": nothing is proved */
+    /* The id and the rank of the cluster's key (peer_key.h), or "" and 0 if the node has none. */
+    char key[33];
+    uint16_t key_rank;
+    /* 1 if the nonce is for a proof of that key, and 0 if it is for one of the cluster-secret. */
+    uint16_t proves_key;
 };
 
 /* The cluster as frames and Raft messages name it: the first 8 bytes of the id, 0 for none. */

@@ -1,0 +1,190 @@
+#!/usr/bin/python3
+"""The cluster port is as closed as the clients' port: who may join, and what links prove."""
+
+import os
+import socket
+import sys
+import threading
+import unittest
+
+import e2e_path  # noqa: F401
+import cluster
+import harness
+from test_secret import Stranger, identity, log_has
+
+sys.path.insert(0, os.path.join(harness.ROOT, "tests", "released"))
+
+import builds                                                      # noqa: E402
+
+SMALL = ("--partitions", "16")
+ALL = "~* &* +@all"
+
+
+class Guarded(cluster.Node):
+    """A node whose test logs in before each command."""
+
+    def connect(self, timeout_s=10):
+        connection = cluster.Connection(self, timeout_s)
+        connection.command("AUTH", *self.cluster.login)
+        return connection
+
+    def command(self, *arguments, timeout_s=10):
+        with self.connect(timeout_s) as connection:
+            return connection.command(*arguments)
+
+
+class Closed(cluster.Cluster):
+    """A cluster whose nodes the test starts itself."""
+
+    def __init__(self, count, *options, login=("right",)):
+        self.login = login
+        super().__init__(count, *SMALL, *options)
+
+    def make_node(self, number):
+        return Guarded(self, number)
+
+    def start(self):
+        pass
+
+    def file(self, name, text):
+        path = os.path.join(self.directory, name)
+        with open(path, "w", encoding="utf-8") as file:
+            file.write(text)
+        return path
+
+
+def hello_of(node):
+    hello = identity(node, with_nonce=False)
+    return {name: value for name, value in hello.items() if not name.startswith("key")}
+
+
+class Joining(harness.TestCase):
+    def shared_users_admit(self, option, text, login):
+        with Closed(3, login=login) as nodes:
+            for node in nodes.nodes[:2]:
+                node.options = [option, nodes.file("users", text)]
+                node.start()
+            cluster.await_true("the second node serves",
+                               lambda: nodes[1].command("SET", "k", "v") == "OK")
+            nodes[2].start(wait=False)
+            cluster.await_true("the third is told why not", lambda: log_has(
+                nodes[2], "join_waits", "password of `default`", "cluster-secret"))
+            self.assertNotIn("event=joined", nodes[2].log())
+            self.assertIs(log_has(nodes[0], "key_given", "node=n2"), True)
+            self.assertIsNot(log_has(nodes[0], "key_given", "node=n3"), True)
+
+    def test_a_file_with_the_password_of_default(self):
+        self.shared_users_admit("--aclfile", f"user default on >right {ALL}\n", ("right",))
+
+    def test_user_lines_with_an_administrator(self):
+        self.shared_users_admit(
+            "--config", f"user default off\nuser app on >x ~app:* +get\nuser admin on >y {ALL}\n",
+            ("admin", "y"))
+
+    def test_each_password_is_tried_but_none_of_a_lesser_user(self):
+        users = f"user default on >right {ALL}\nuser app on >x ~app:* +get\n"
+        with Closed(3) as nodes:
+            for node, text in zip(nodes.nodes, (users, f"user default on >old >right {ALL}\n",
+                                                f"user default off\nuser app on >x {ALL}\n")):
+                node.options = ["--aclfile", nodes.file(f"users{node.number}", text)]
+                node.start(wait=node.number < 3)
+            cluster.await_true("it is refused",
+                               lambda: log_has(nodes[2], "join_waits", "wrong password"))
+
+    def test_a_members_name_gets_no_link_and_no_output_has_the_key(self):
+        with Closed(2, "--requirepass", "right") as nodes:
+            for node in nodes.nodes:
+                node.start()
+            with Stranger(nodes[0], {**hello_of(nodes[1]), "channel": "client"}) as stranger:
+                self.assertEqual(stranger.answer.get("code"), "KEY")
+            path = os.path.join(nodes[0].directory, "cluster-key")
+            self.assertEqual(os.stat(path).st_mode & 0o077, 0)
+            with open(path, "rb") as file:
+                key = file.read()[18:50]
+            shown = nodes[0].log() + str([nodes[0].command(*words) for words in (
+                ("CLUSTER", "REPORT"), ("INFO", "everything"), ("CONFIG", "GET", "*"))])
+            self.assertNotIn(key.hex(), shown)
+            for name in {"meta-a", "meta-b"}:
+                with open(os.path.join(nodes[0].directory, name), "rb") as file:
+                    self.assertNotIn(key, file.read())
+
+
+class Writer(threading.Thread):
+    """Counts up at one node over one connection, until it is stopped."""
+
+    def __init__(self, node):
+        super().__init__(daemon=True)
+        self.node, self.stops, self.count, self.failure = node, threading.Event(), 0, None
+        self.key = f"count:{os.urandom(4).hex()}"
+        self.start()
+
+    def run(self):
+        try:
+            with self.node.connect(harness.WAIT_S) as connection:
+                while not self.stops.wait(0.005) and self.failure is None:
+                    reply = connection.command("INCR", self.key)
+                    self.count += 1
+                    self.failure = None if reply == self.count else reply
+        except cluster.FAILURES as error:
+            self.failure = repr(error)
+
+    def advance(self):
+        wanted = self.count + 20
+        cluster.await_true("it writes", lambda: self.count >= wanted or self.failure is not None)
+
+    def stop(self):
+        self.advance()
+        self.stops.set()
+        self.join(harness.WAIT_S)
+        return self.failure
+
+
+@unittest.skipIf(builds.missing("0.8.0"), builds.missing("0.8.0"))
+class Upgrade(harness.TestCase):
+    def await_dispensable(self, node):
+        os.environ["MINIDB_PASSWORD"] = "right"
+        try:
+            node.await_dispensable()
+        finally:
+            del os.environ["MINIDB_PASSWORD"]
+
+    def test_a_cluster_with_only_a_password_gets_a_key_under_load(self):
+        with Closed(3, "--requirepass", "right", "--election-timeout-ms", "2000") as nodes:
+            for node in nodes.nodes:
+                node.program = builds.server("0.8.0")
+                node.start()
+            self.await_dispensable(nodes[0])
+            writers = [Writer(node) for node in nodes.nodes]
+            for at, node in enumerate(nodes.nodes):
+                self.await_dispensable(node)
+                self.assertIsNone(writers[at].stop())
+                self.assertEqual(node.stop(), 0)
+                node.program = harness.MINIDB
+                node.start()
+                self.await_dispensable(node)
+                writers[at] = Writer(node)
+                writers[at].advance()
+            lost = [node.log().count("event=peer_lost") for node in nodes.nodes]
+            cluster.await_true("it is upgraded",
+                               lambda: nodes[0].command("CLUSTER", "UPGRADE") == "OK")
+            for node in nodes.nodes:
+                cluster.await_true("the key is agreed", lambda: log_has(node, "key_agreed"))
+            self.assertEqual([writer.stop() for writer in writers], [None] * 3)
+            self.assertEqual([node.log().count("event=peer_lost") for node in nodes.nodes], lost)
+
+            last = hello_of(nodes[2])
+            for node in nodes.nodes[:2]:
+                with Stranger(node, {**last, "channel": "client"}) as stranger:
+                    self.assertEqual(stranger.answer.get("code"), "KEY")
+            self.assertEqual(nodes[2].stop(), 0)
+            with socket.create_server((nodes[2].host, nodes[2].cluster_port)) as listener:
+                listener.settimeout(harness.WAIT_S)
+                with listener.accept()[0] as link, link.makefile("rb") as file:
+                    self.assertIn(b'"nonce"', file.readline())
+            nodes[2].start()
+            cluster.await_true("it is back", lambda: nodes[2].command(
+                "GET", writers[0].key) == str(writers[0].count))
+
+
+if __name__ == "__main__":
+    harness.main()
