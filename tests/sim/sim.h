@@ -119,6 +119,7 @@ struct sim_plan {
     bool faults_from_start;     /* also while the cluster forms */
     bool has_chaos;             /* nodes were started with `chaos yes` */
     bool has_secret;            /* links are proved */
+    bool has_password;          /* nodes join by it, unless some client could not log in */
     bool has_own_paces;         /* each start of a node brings other timeouts */
     bool has_pairs;             /* some keys change only together with a second one */
     bool has_spread_pairs;      /* ... which may lie in another partition */
@@ -321,7 +322,7 @@ struct sim_connected {
     enum consistency level;
     bool is_mixed;
     bool is_level_owed;   /* the answer to CONSISTENCY is still to come */
-    uint32_t select_owed; /* bytes of the answer to SELECT that are still to come */
+    uint32_t select_owed; /* bytes of the answers to AUTH and SELECT that are still to come */
     struct buffer in, out;
     uint32_t waiting[SIM_DEPTH_MAX]; /* ring: sent, or to be sent again */
     uint32_t head, tail;
@@ -337,7 +338,7 @@ struct sim_connected {
 
 void sim_clients_new(struct sim *sim);
 void sim_clients_free(struct sim *sim);
-/* Connects, and selects the plan's database.  The answer to that never shows in `in`. */
+/* Connects, logs in, and selects the plan's database.  The answers never show in `in`. */
 void sim_client_dial(struct sim_connected *client, const struct sim_machine *to);
 /* Something arrived. */
 void sim_client_turn(struct sim_connected *client);

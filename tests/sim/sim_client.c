@@ -100,16 +100,21 @@ void sim_client_dial(struct sim_connected *client, const struct sim_machine *to)
     struct sim *sim = client->sim;
     client->socket = sim_client_connect(sim->world, to->machine, SIM_PORT, client);
     client->select_owed = 0;
+    if (to->config.requirepass[0] != '\0') {
+        buffer_printf(&client->out, "AUTH %s\r\n", to->config.requirepass);
+        client->select_owed += (uint32_t)sizeof(selected) - 1;
+    }
     if (sim->plan.database != 0 && !client->is_json) {
         buffer_printf(&client->out, "SELECT %u\r\n", sim->plan.database);
-        client->select_owed = sizeof(selected) - 1;
+        client->select_owed += (uint32_t)sizeof(selected) - 1;
     }
 }
 
 static void take_select(struct sim_connected *client)
 {
     for (; client->select_owed > 0 && client->in.size > 0; client->select_owed--) {
-        if (client->in.data[0] != selected[sizeof(selected) - 1 - client->select_owed]) {
+        size_t size = sizeof(selected) - 1;
+        if (client->in.data[0] != selected[size - 1 - (client->select_owed - 1) % size]) {
             sim_fail(client->sim, "I14 replies", "SELECT: '%.*s'", (int)client->in.size,
                      client->in.data);
         }

@@ -173,6 +173,7 @@ static void draw_options(struct sim_plan *plan, uint64_t seed)
     prng_init(&prng, seed ^ UINT64_C(0x68656c6c6f));
     plan->has_secret = prng_chance(&prng, 1, 4);
     plan->has_own_paces = prng_chance(&prng, 1, 4);
+    plan->has_password = prng_chance(&prng, 1, 2);
 }
 
 void sim_plan_draw(struct sim_plan *plan, uint64_t seed, bool is_fixed)
