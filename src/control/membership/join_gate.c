@@ -78,9 +78,7 @@ static void caller_add(struct cluster *cluster, struct join_gate *gate, uint64_t
     }
     struct caller *caller = mem_zalloc(sizeof(*caller));
     uint8_t key[PEER_PROOF_BYTES] = { 0 };
-    bool is_proved =
-        peers_session_key(cluster->peers, link, key) || peers_is_encrypted(cluster->peers, link);
-    caller->state = is_proved ? CALLER_PROVED : CALLER_NEW;
+    caller->state = peers_session_key(cluster->peers, link, key) ? CALLER_PROVED : CALLER_NEW;
     caller->link = link;
     caller->until_ms = cluster->shard->timer_ms + CALLER_WAIT_MS;
     memcpy(caller->session.key, key, sizeof(caller->session.key));
@@ -173,7 +171,8 @@ static void proof_check(struct cluster *cluster, struct join_gate *gate, struct 
 static bool request_open(struct cluster *cluster, struct caller *caller, struct slice sealed,
                          struct buffer *out)
 {
-    if (caller->state == CALLER_NEW && !join_is_open(cluster)) {
+    if (caller->state == CALLER_NEW && !join_is_open(cluster) &&
+        !join_is_certified(cluster, caller->link)) {
         deny(cluster, caller, "the cluster is not open: " REMEDIES);
         return false;
     }

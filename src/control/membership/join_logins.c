@@ -8,14 +8,25 @@
 #include "config/config_tls.h"
 #include "control/cluster.h"
 #include "io/io.h"
+#include "network/peer/peers.h"
 #include "services/acl/acl.h"
 
 /* ── what a member accepts ───────────────────────────────────────────────────────────────────── */
 
+static bool needs_no_password(const struct acl *acl)
+{
+    return acl_is_open(acl) && acl_user_is_unrestricted(acl->default_user);
+}
+
 bool join_is_open(const struct cluster *cluster)
 {
-    return acl_is_open(cluster->acl) && acl_user_is_unrestricted(cluster->acl->default_user) &&
-           !config_demands_certificates(cluster->config);
+    return needs_no_password(cluster->acl) && !config_demands_certificates(cluster->config);
+}
+
+bool join_is_certified(const struct cluster *cluster, uint64_t link)
+{
+    return peers_is_encrypted(cluster->peers, link) &&
+           (config_cluster_tls(cluster->config) != IO_TLS_NO || needs_no_password(cluster->acl));
 }
 
 /* Returns the user if its passwords admit a node, and otherwise NULL. */

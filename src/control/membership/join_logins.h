@@ -12,6 +12,10 @@
 struct cluster;
 
 bool join_is_open(const struct cluster *cluster);
+/* Returns true if the other end of the link has a certificate that makes a password needless.  If
+ * only `port 0` has brought TLS, nobody has said that the authority signs for nodes alone.  The
+ * certificate then suffices only where clients need no password either. */
+bool join_is_certified(const struct cluster *cluster, uint64_t link);
 /* Writes the hashes of the passwords with which this user admits a node, and returns their
  * number. */
 uint32_t join_hashes_of(const struct cluster *cluster, struct slice name,

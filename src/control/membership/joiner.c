@@ -306,7 +306,7 @@ static void sealed_ask_send(struct cluster *cluster)
 
 /* Returns the number of ways in which this node can ask, and writes the login of the present one.
  * Its user is empty for the way without a password.  That way proves nothing of the other node
- * either, so it is only for a node that has nothing to keep closed. */
+ * either, so it is only for a node that has nothing to keep closed, or trusts its certificate. */
 static uint32_t login_choose(const struct cluster *cluster, struct join_login *out)
 {
     struct join_login logins[1 + JOIN_PASSWORDS_MAX] = { { slice_from(""), slice_from("") } };
@@ -316,6 +316,7 @@ static uint32_t login_choose(const struct cluster *cluster, struct join_login *o
         cluster->meta.is_clustered
             ? join_is_open(cluster)
             : count == 0 || (join_is_open(cluster) && cluster->config->requirepass[0] == '\0');
+    needs_none |= join_is_certified(cluster, cluster->joiner->link);
     count += needs_none;
     *out = logins[count > 0 ? !needs_none + cluster->joiner->login % count : 0];
     return count;
@@ -329,8 +330,7 @@ static void on_up(struct cluster *cluster, const struct peer_hello *seed)
         return;
     }
     uint8_t key[PEER_PROOF_BYTES] = { 0 };
-    bool is_proved = peers_session_key(cluster->peers, joiner->link, key) ||
-                     peers_is_encrypted(cluster->peers, joiner->link);
+    bool is_proved = peers_session_key(cluster->peers, joiner->link, key);
     memcpy(joiner->session.key, key, sizeof(joiner->session.key));
     struct join_login login;
     if (login_choose(cluster, &login) == 0 && !is_proved) {

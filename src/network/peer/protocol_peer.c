@@ -147,8 +147,8 @@ size_t peer_hello_encode(const struct peer_hello *hello, char *out)
     member_set(object, "channel", json_string(peer_channel_name(hello->channel)));
     for (size_t i = 0; i < ARRAY_COUNT(hello_texts); i++) {
         const char *text = base + hello_texts[i].offset;
-        if (text[0] != '\0' ||
-            (text != hello->nonce && text != hello->key && text != hello->client_host && text != hello->tls_trouble)) {
+        if (text[0] != '\0' || (text != hello->nonce && text != hello->key &&
+                                text != hello->client_host && text != hello->tls_trouble)) {
             member_set(object, hello_texts[i].name, text_to_json(text));
         }
     }
