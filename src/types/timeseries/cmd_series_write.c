@@ -24,6 +24,8 @@ struct edit {
     struct series series;
     /* Where the changes of destinations are collected, or NULL if they are to be made at once. */
     struct buffer *outbox;
+    /* Where the buckets of late samples are noted, or NULL if they are to be folded at once. */
+    struct series_stale *stale;
 };
 
 /* Opens a key that is known to hold a series.  Returns false after replying with an error, which
@@ -130,11 +132,9 @@ static const char *sample_read(const struct command_ctx *ctx, uint32_t at,
                : "ERR TSDB: invalid value";
 }
 
-/* Ends an edit of samples, and passes on the changes of its destinations, which it frees. */
-static void edit_end_and_pass_on(struct command_ctx *ctx, struct edit *edit, enum key_event event,
-                                 struct buffer *changes)
+/* Passes on the changes of the destinations of an edit that has ended, and frees them. */
+static void pass_on(struct command_ctx *ctx, const struct edit *edit, struct buffer *changes)
 {
-    edit_end(ctx, edit, event);
     if (LIKELY(changes->size == 0)) {
         return;
     }
@@ -144,6 +144,21 @@ static void edit_end_and_pass_on(struct command_ctx *ctx, struct edit *edit, enu
         series_deliver(ctx, edit->key, buffer_slice(changes));
     }
     buffer_free(changes);
+}
+
+/* Adds a sample to the series and its rules. */
+static enum series_outcome edit_add(struct edit *edit, struct series_sample sample,
+                                    enum series_policy policy, struct buffer *changes)
+{
+    struct series *series = &edit->series;
+    bool is_stored = edit->stale != NULL &&
+                     series_compact_before(series, edit->key, sample.time, edit->stale, changes);
+    enum series_outcome outcome = series_add(series, sample, policy);
+    is_stored |= edit->stale != NULL ? series_compact_lazily(series, edit->key, sample, outcome,
+                                                             edit->stale, changes)
+                                     : series_compact_sample(series, sample, outcome, changes);
+    edit->items.is_changed |= is_stored || outcome == SERIES_APPENDED || outcome == SERIES_UPSERTED;
+    return outcome;
 }
 
 /* Adds a sample, replies, and ends the edit.  Every sample of every command comes through here. */
@@ -157,11 +172,10 @@ static void add_and_end(struct command_ctx *ctx, struct edit *edit, struct serie
                     "would expire; it must be in milliseconds");
         return;
     }
-    enum series_outcome outcome = series_add(&edit->series, sample, policy);
-    edit->items.is_changed |= outcome == SERIES_APPENDED || outcome == SERIES_UPSERTED;
     struct buffer changes = { 0 };
-    edit->items.is_changed |= series_compact_sample(&edit->series, sample, outcome, &changes);
-    edit_end_and_pass_on(ctx, edit, event, &changes);
+    enum series_outcome outcome = edit_add(edit, sample, policy, &changes);
+    edit_end(ctx, edit, event);
+    pass_on(ctx, edit, &changes);
     if (outcome == SERIES_TOO_OLD) {
         reply_error(ctx->reply, "ERR TSDB: Timestamp is older than retention");
     } else if (outcome == SERIES_BLOCKED) {
@@ -177,7 +191,7 @@ static void add_and_end(struct command_ctx *ctx, struct edit *edit, struct serie
 /* Adds the sample that follows the key argv[at], as TS.ADD does.  The options are NULL for TS.MADD,
  * which creates no series. */
 static void add(struct command_ctx *ctx, uint32_t at, const struct series_words *options,
-                struct buffer *outbox)
+                struct buffer *outbox, struct series_stale *stale)
 {
     struct series_sample sample;
     struct edit edit;
@@ -197,6 +211,7 @@ static void add(struct command_ctx *ctx, uint32_t at, const struct series_words 
     }
     if (is_open) {
         edit.outbox = outbox;
+        edit.stale = stale;
         policy = policy != 0 ? policy : edit.series.settings.policy;
         add_and_end(ctx, &edit, sample, policy, NOTIFY_TS_ADD);
     }
@@ -207,16 +222,57 @@ int ts_madd_prepare(struct command_ctx *ctx)
     return series_refuses(ctx, ctx->argc % 3 != 1 ? series_bad_arity : NULL);
 }
 
+/* Folds all stale buckets, and empties `stale`.  Their samples have had their replies and their
+ * keyspace events. */
+static void fold_stale(const struct command_ctx *ctx, struct series_stale *stale,
+                       struct buffer *outbox)
+{
+    struct slice key;
+    for (uint64_t rank = 0; series_stale_key_at(stale, rank, &key); rank++) {
+        struct command_ctx quiet = *ctx;
+        struct reply sink;
+        struct edit edit = { .outbox = outbox };
+        reply_begin_sink(&sink);
+        quiet.reply = &sink;
+        if (edit_begin(&quiet, key, &edit)) {
+            struct buffer changes = { 0 };
+            edit.items.is_changed = series_compact_stale(&edit.series, key, stale, &changes);
+            db_items_end(&quiet, key, &edit.items);
+            pass_on(&quiet, &edit, &changes);
+        }
+    }
+    series_stale_free(stale);
+}
+
+/* Returns true if stale buckets cannot wait beyond a sample for `key`: they take too much memory,
+ * or that key may be their destination, whose duplicate policy has to see them. */
+static bool must_fold_before(const struct command_ctx *ctx, struct series_stale *stale,
+                             struct slice key)
+{
+    enum { COST_MAX = 1 << 20 };
+    const struct kv_entry *entry = db_look(ctx, key);
+    struct slice name;
+    return stale->cost > COST_MAX ||
+           (series_entry_error(entry) == NULL &&
+            series_source(&(struct series){ .large = kv_entry_large(entry) }, &name));
+}
+
 static void add_many(struct command_ctx *ctx, struct buffer *outbox)
 {
+    struct series_stale stale = { 0 };
+    bool is_lazy = command_has(ctx, FEATURE_LATE_BUCKETS);
     reply_array(ctx->reply, (ctx->argc - 1) / 3);
     for (uint32_t at = 1; at + 2 < ctx->argc; at += 3) {
+        if (!series_stale_is_unused(&stale) && must_fold_before(ctx, &stale, ctx->argv[at])) {
+            fold_stale(ctx, &stale, outbox);
+        }
         if (outbox != NULL && outbox->size > SERIES_CHANGES_BYTES_MAX) {
             reply_error(ctx->reply, "ERR TSDB: too many buckets for one command across groups");
         } else {
-            add(ctx, at, /* options= */ NULL, outbox);
+            add(ctx, at, /* options= */ NULL, outbox, is_lazy ? &stale : NULL);
         }
     }
+    fold_stale(ctx, &stale, outbox);
 }
 
 static const char *increment_read(const struct command_ctx *ctx, struct series_sample *out)
@@ -254,6 +310,7 @@ static void increment(struct command_ctx *ctx, struct buffer *outbox)
     }
     sample.value = is_increment ? last.value + sample.value : last.value - sample.value;
     edit.outbox = outbox;
+    edit.stale = NULL;
     add_and_end(ctx, &edit, sample, SERIES_KEEP_LAST, event);
 }
 
@@ -283,7 +340,8 @@ static void delete_range(struct command_ctx *ctx, struct buffer *outbox)
     edit.items.is_changed = series_compact_deletion(&edit.series, from, to, newest, &changes);
     edit.items.is_changed |= count > 0;
     edit.outbox = outbox;
-    edit_end_and_pass_on(ctx, &edit, NOTIFY_TS_DEL, &changes);
+    edit_end(ctx, &edit, NOTIFY_TS_DEL);
+    pass_on(ctx, &edit, &changes);
     reply_integer(ctx->reply, (int64_t)count);
 }
 
@@ -292,7 +350,7 @@ void series_write_samples(struct command_ctx *ctx, struct buffer *outbox)
     uint32_t opcode = ctx->command->opcode;
     if (opcode == OPCODE_ts_add) {
         struct series_words options = series_words_at(ctx, 4);
-        add(ctx, 1, &options, outbox);
+        add(ctx, 1, &options, outbox, /* stale= */ NULL);
     } else if (opcode == OPCODE_ts_madd) {
         add_many(ctx, outbox);
     } else if (opcode == OPCODE_ts_del) {

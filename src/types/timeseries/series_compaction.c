@@ -2,7 +2,8 @@
  * series_compaction.c — see series_compaction.h.
  *
  * An appended sample is folded into the rule's open bucket.  After any other change the buckets
- * that it touches are folded anew from the source's samples.
+ * that it touches are folded anew from the source's samples.  TS.MADD puts that off for as long as
+ * nothing depends on it, so that many late samples share one fold.
  */
 #include "types/timeseries/series_compaction.h"
 
@@ -127,10 +128,27 @@ static void append(struct series_rule *rule, struct series_sample sample, struct
     series_fold_add(fold, &sample.time, &sample.value, 1);
 }
 
+/* Folds the bucket of a late sample anew.  Returns true if the rule has changed. */
+static bool refold(const struct series *source, struct series_rule *rule, uint64_t time,
+                   struct buffer *changes)
+{
+    if (time >= bucket_of(rule, source->newest).start) {
+        reopen(source, rule);
+        return true;
+    }
+    correct(source, rule, bucket_of(rule, time), changes);
+    return false;
+}
+
+static bool is_late(enum series_outcome outcome)
+{
+    return outcome == SERIES_UPSERTED || outcome == SERIES_UNCHANGED;
+}
+
 bool series_compact_sample(const struct series *source, struct series_sample sample,
                            enum series_outcome outcome, struct buffer *changes)
 {
-    if ((outcome != SERIES_APPENDED && outcome != SERIES_UPSERTED && outcome != SERIES_UNCHANGED) ||
+    if ((outcome != SERIES_APPENDED && !is_late(outcome)) ||
         LIKELY(tree_count(&source->large->members) == 1)) {
         return false;
     }
@@ -140,14 +158,75 @@ bool series_compact_sample(const struct series *source, struct series_sample sam
     for (uint32_t i = 0; series_rule_at(source, i, &rule); i++) {
         if (outcome == SERIES_APPENDED) {
             append(&rule, sample, changes);
-        } else if (sample.time >= bucket_of(&rule, source->newest).start) {
-            reopen(source, &rule);
-        } else {
-            correct(source, &rule, bucket_of(&rule, sample.time), changes);
+        } else if (!refold(source, &rule, sample.time, changes)) {
             continue;
         }
         rule_store(source, &rule, &name);
         is_stored = true;
+    }
+    return is_stored;
+}
+
+bool series_compact_lazily(const struct series *source, struct slice key,
+                           struct series_sample sample, enum series_outcome outcome,
+                           struct series_stale *stale, struct buffer *changes)
+{
+    if (!is_late(outcome) || series_rules_count(source) == 0) {
+        return series_compact_sample(source, sample, outcome, changes);
+    }
+    struct series_stale_source own = series_stale_enter(stale, key);
+    struct series_rule rule;
+    for (uint32_t i = 0; series_rule_at(source, i, &rule); i++) {
+        series_stale_add(own, i, bucket_of(&rule, sample.time).start,
+                         rule.destination.size + sizeof(struct series_change));
+    }
+    return false;
+}
+
+/* Folds the stale buckets of the rule at `position`.  Returns true if it has stored the rule. */
+static bool refold_stale(const struct series *source, struct series_stale_source own,
+                         uint32_t position, struct series_rule *rule, struct buffer *changes)
+{
+    bool is_changed = false;
+    for (uint64_t start = 0; series_stale_first(own, position, &start);) {
+        is_changed |= refold(source, rule, start, changes);
+        series_stale_remove(own, position, start);
+    }
+    if (is_changed) {
+        CLEANUP(buffer_free) struct buffer name = { 0 };
+        rule_store(source, rule, &name);
+    }
+    return is_changed;
+}
+
+bool series_compact_before(const struct series *source, struct slice key, uint64_t time,
+                           struct series_stale *stale, struct buffer *changes)
+{
+    struct series_stale_source own;
+    if (time <= source->newest || !series_stale_find(stale, key, &own)) {
+        return false;
+    }
+    uint64_t retention_ms = source->settings.retention_ms, first = 0;
+    struct series_rule rule;
+    bool is_stored = false;
+    for (uint32_t i = 0; series_rule_at(source, i, &rule); i++) {
+        if (series_stale_first(own, i, &first) &&
+            (time >= bucket_of(&rule, source->newest).end ||
+             (retention_ms > 0 && time - first > retention_ms))) {
+            is_stored |= refold_stale(source, own, i, &rule, changes);
+        }
+    }
+    return is_stored;
+}
+
+bool series_compact_stale(const struct series *source, struct slice key, struct series_stale *stale,
+                          struct buffer *changes)
+{
+    struct series_stale_source own = series_stale_enter(stale, key);
+    struct series_rule rule;
+    bool is_stored = false;
+    for (uint32_t i = 0; series_rule_at(source, i, &rule); i++) {
+        is_stored |= refold_stale(source, own, i, &rule, changes);
     }
     return is_stored;
 }

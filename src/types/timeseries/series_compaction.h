@@ -9,6 +9,7 @@
 
 #include "storage/series/series_rules.h"
 #include "storage/series/series_samples.h"
+#include "types/timeseries/series_stale_buckets.h"
 
 enum { SERIES_BUCKET_CLOSED, SERIES_BUCKET_CORRECTED, SERIES_BUCKETS_DELETED };
 
@@ -23,6 +24,19 @@ struct series_change {
  * folded anew even if it changes nothing.  Returns true if a rule was stored. */
 bool series_compact_sample(const struct series *source, struct series_sample sample,
                            enum series_outcome outcome, struct buffer *changes);
+/* Does the same for a command of many samples, but only adds the buckets of a late one to `stale`.
+ * The command then has to call the next two functions. */
+bool series_compact_lazily(const struct series *source, struct slice key,
+                           struct series_sample sample, enum series_outcome outcome,
+                           struct series_stale *stale, struct buffer *changes);
+/* Precedes series_add.  It folds the stale buckets of each rule for which a sample at `time` would
+ * close a bucket, or would expire a part of a stale one.  Returns true if a rule was stored. */
+bool series_compact_before(const struct series *source, struct slice key, uint64_t time,
+                           struct series_stale *stale, struct buffer *changes);
+/* Folds all stale buckets of a source.  Returns true if a rule was stored. */
+bool series_compact_stale(const struct series *source, struct slice key, struct series_stale *stale,
+                          struct buffer *changes);
+
 /* Returns false if a deletion that begins at `from` touches a bucket that retention has cut. */
 bool series_compaction_allows_deletion(const struct series *source, uint64_t from);
 /* Updates the rules after series_delete, before which the newest sample had the time `newest`.

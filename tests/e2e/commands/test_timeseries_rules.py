@@ -15,7 +15,7 @@ import cluster
 import harness
 import test_timeseries
 import wire
-from series_model import AGGREGATORS, Series, buckets, draw_write
+from series_model import AGGREGATORS, Series, buckets, draw_value, draw_write
 from test_change_feed import Feed, commands_of, info
 from test_timeseries import MODULE, OPTIONS, SEEDS, SERVER, figures, plain, script
 
@@ -65,6 +65,39 @@ class Case(test_timeseries.Case):
             self.assertEqual((backwards[::-1], last), (latest, latest[-1] if latest else []))
         return [source, *rules]
 
+    def late_samples(self, seed: int) -> None:
+        """One TS.MADD leaves the same bits as its samples do one by one.  The keys under `one:` get
+        the former.  Late neighbours change a twa only in the former, so there is no such rule."""
+        rng, newest = random.Random(seed), {"a": 0, "b": 0}
+        rules = {source: {f"{source}:{name}": (name, rng.choice((7, 100, 900)), rng.randrange(50))
+                          for name in rng.sample(AGGREGATORS, 4)} for source in newest}
+        keys = [*rules, *rules["a"], *rules["b"]]
+        self.call("FLUSHALL")
+        for way in "one:", "each:":
+            for source, own in rules.items():
+                self.client.pipeline([
+                    *create(way + source, {way + key: rule for key, rule in own.items()}),
+                    ("TS.ALTER", way + source, "RETENTION", 300 * (source == "b"),
+                     "DUPLICATE_POLICY", ("LAST", "SUM", "FIRST", "BLOCK")[seed % 4])])
+        for _ in range(6):
+            samples = []
+            for source in rng.choices("ab", k=150):
+                at = max(newest[source] + rng.choice((9, 3, 0, -2, -rng.randrange(400))), 0)
+                newest[source] = max(newest[source], at)
+                key = source
+                if rng.random() < 0.03:
+                    key, (_, duration, align) = rng.choice(list(rules[source].items()))
+                    at = max(at - (at - align) % duration, 0)
+                samples.append((key, at, draw_value(rng, rng.choice((0, 2)))))
+            self.assertEqual(
+                plain(self.call("TS.MADD", *(x for key, *rest in samples
+                                             for x in ("one:" + key, *rest)))),
+                plain(self.client.pipeline([("TS.ADD", "each:" + key, *rest)
+                                            for key, *rest in samples])), seed)
+            self.assertEqual(*(self.client.pipeline([("TS.RANGE", way + key, "-", "+", "LATEST")
+                                                     for key in keys])
+                               for way in ("one:", "each:")), seed)
+
     def says(self, text: str, *wanted: Any) -> None:
         replies = self.client.pipeline(lines(text))
         self.assertEqual(plain(replies[len(replies) - len(wanted):]), list(wanted), replies)
@@ -90,6 +123,37 @@ class OneNode(Case):
                  for word in words] for words in commands_of(feed.until("mark"))])))
             for key in keys:
                 self.assertEqual(copy.call("DUMP", key), self.call("DUMP", key), key)
+
+    def test_late_samples_in_one_command(self) -> None:
+        for seed in SEEDS:
+            self.late_samples(seed)
+
+    def test_a_backfill_folds_each_bucket_once(self) -> None:
+        """A fold for each late sample would read 1,500 million samples, which takes seconds."""
+        def busy_s() -> float:
+            with open(f"/proc/{SERVER.process.pid}/stat") as stat:
+                return int(stat.read().rpartition(")")[2].split()[11]) / os.sysconf("SC_CLK_TCK")
+
+        def seconds_for(samples: list[tuple[str, int]]) -> float:
+            before = busy_s()
+            self.assertEqual(self.call("TS.MADD", *(x for pair in samples for x in (*pair, 1))),
+                             [at for _, at in samples])
+            return busy_s() - before
+        for key in "ab":
+            self.client.pipeline(create(key, {f"{key}{n}": ("sum", 100000, 0) for n in range(3)}))
+        filling_s = seconds_for([(key, at) for key in "ab" for at in range(0, 180000, 2)][::2])
+        late = [(key, at) for at in range(1, 100000, 20) for key in "ab"]
+        samples = [x for n, (key, at) in enumerate(late)
+                   for x in ((key, at), (key, at + 80000 + 2), (key, 180004 + n))]
+        self.assertLess(seconds_for(samples), 5 * filling_s + 0.5)
+        self.assertEqual(self.call("TS.RANGE", "b2", "-", "+", "LATEST"),
+                         self.call("TS.RANGE", "b", "-", "+", "AGGREGATION", "sum", 100000))
+
+    def test_more_stale_buckets_than_a_command_holds(self) -> None:
+        name = "d" * 20000
+        self.client.pipeline([*create("k", {name: ("sum", 1, 0)}), ("TS.ADD", "k", 200, 1)])
+        self.call("TS.MADD", *(x for at in range(200) for x in ("k", at, 2)))
+        self.assertEqual(self.call("TS.RANGE", name, "-", "+"), [[at, b"2"] for at in range(200)])
 
     def test_a_rule_counts_while_both_ends_agree(self) -> None:
         self.says(RULE + "TS.ADD a 1 1; COPY a c; TS.ADD c 50 1; TS.RANGE b - +", [])
@@ -210,6 +274,9 @@ class Groups(Case):
     def test_random_writes(self) -> None:
         for seed in SEEDS:
             self.random_writes(self.clients, seed, 30)
+
+    def test_late_samples_in_one_command(self) -> None:
+        self.late_samples(0)
 
     def test_no_bucket_is_lost_with_a_node(self) -> None:
         """The node dies amid a pipeline.  Whatever came of that, buckets and samples agree."""
