@@ -48,7 +48,7 @@ static void reverse_rows(char *first, char *end, struct pace *pace)
 }
 
 /* As in Redis, the buckets of a group's series are always computed from the oldest sample on, which
- * matters for `first` and `last`. */
+ * matters for the last digits of sums. */
 static const char *rows_append(const struct label_query *query, const struct series *series,
                                struct label_budget budget, struct buffer *out)
 {

@@ -39,6 +39,8 @@ struct series_query {
     uint64_t shown_offset;
     /* True if EMPTY was given. */
     bool shows_empty;
+    /* True while the cluster version lacks FEATURE_RANGES_8_10 (series_scan.h). */
+    bool follows_8_8;
 };
 
 /* Returns how many values each row of the result has. */

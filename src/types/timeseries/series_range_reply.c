@@ -174,7 +174,7 @@ static void streamed_release(struct gap *gap)
     mem_free(gap);
 }
 
-/* The whole series is frozen, because twa looks beyond the range. */
+/* The whole series is frozen, because twa and EMPTY look beyond the range. */
 static struct gap *streamed_new(const struct series *series, const struct series_query *query)
 {
     struct streamed_range *streamed = mem_zalloc(sizeof(*streamed));

@@ -10,28 +10,47 @@
 /* The work of finding a row of the series, and of one value of the result. */
 enum { ROW_WORK = 16, VALUE_WORK = 8 };
 
-void series_scan_begin(struct series_scan *scan, const struct series *series,
-                       const struct series_query *query)
+/* A fold takes `first` and `last` by the order in which it gets its samples. */
+static enum series_aggregator fold_for(const struct series_query *query, uint32_t column)
 {
-    uint64_t from = query->from, to = query->to;
+    enum series_aggregator aggregator = query->aggregators[column];
+    bool is_swapped = query->is_reverse && !query->follows_8_8;
+    return is_swapped && aggregator == SERIES_FIRST  ? SERIES_LAST
+           : is_swapped && aggregator == SERIES_LAST ? SERIES_FIRST
+                                                     : aggregator;
+}
+
+/* Begins a cursor over those times from `from` to `to` that FILTER_BY_TS may let pass. */
+static void cursor_begin_filtered(struct series_cursor *cursor, const struct series_scan *scan,
+                                  uint64_t from, uint64_t to, bool is_reverse)
+{
+    const struct series_query *query = scan->query;
     if (query->times_count > 0) {
         from = max_u64(from, query->times[0]);
         to = min_u64(to, query->times[query->times_count - 1]);
     }
-    series_cursor_begin(&scan->cursor, series, from, to, query->is_reverse);
-    uint64_t open = query->open_bucket.time;
-    scan->owes_open_bucket = query->has_open_bucket && open >= from && open <= to &&
-                             (open > series->newest || series_is_empty(series));
+    series_cursor_begin(cursor, scan->series, from, to, is_reverse);
+}
+
+void series_scan_begin(struct series_scan *scan, const struct series *series,
+                       const struct series_query *query)
+{
     scan->series = series;
     scan->query = query;
+    cursor_begin_filtered(&scan->cursor, scan, query->from, query->to, query->is_reverse);
+    uint64_t open = query->open_bucket.time;
+    scan->owes_open_bucket = query->has_open_bucket && open >= query->from && open <= query->to &&
+                             (open > series->newest || series_is_empty(series));
     scan->work = scan->rows = scan->empty_buckets = 0;
-    scan->is_drained = scan->is_open = scan->has_opened = scan->knows_sides = false;
+    scan->is_drained = scan->is_open = scan->has_opened = scan->is_searching = false;
+    scan->sides_known = 0;
     scan->twa = NULL;
     for (uint32_t i = 0; i < query->aggregators_count; i++) {
-        scan->folds[i] = series_fold_begin(query->aggregators[i]);
+        scan->folds[i] = series_fold_begin(fold_for(query, i));
         scan->twa = query->aggregators[i] == SERIES_TWA ? &scan->folds[i] : scan->twa;
     }
-    scan->has_gap = query->shows_empty && scan->twa != NULL && query->from <= query->to;
+    scan->has_gap = query->shows_empty && query->from <= query->to &&
+                    (scan->twa != NULL || !query->follows_8_8);
     scan->gap_time = query->is_reverse ? query->to : query->from;
 }
 
@@ -84,23 +103,33 @@ static struct series_sample next_sample(const struct series_scan *scan)
                                    cursor->batch.values[cursor->at] };
 }
 
-/* Finds the last number before `time` if `is_before`, and otherwise the first from `time` on.  The
- * query's range and filters do not apply. */
-static struct series_neighbour neighbour_of(struct series_scan *scan, uint64_t time, bool is_before)
+/* Looks for the last neighbour before `time` if `is_before`, and otherwise for the first from
+ * `time` on.  It reads one chunk.  If it returns false, the next search has to be the same one. */
+static bool neighbour_find(struct series_scan *scan, uint64_t time, bool is_before,
+                           struct series_neighbour *out)
 {
-    struct series_neighbour found = { 0 };
-    struct series_cursor cursor;
+    const struct series_query *query = scan->query;
+    const struct series_batch *batch = &scan->search.batch;
+    *out = (struct series_neighbour){ 0 };
     if (is_before && time == 0) {
-        return found;
+        return true;
     }
-    series_cursor_begin(&cursor, scan->series, is_before ? 0 : time,
-                        is_before ? time - 1 : SERIES_TIME_MAX, is_before);
+    uint64_t from = is_before ? 0 : time, to = is_before ? time - 1 : SERIES_TIME_MAX;
+    if (!scan->is_searching && query->follows_8_8) {
+        series_cursor_begin(&scan->search, scan->series, from, to, is_before);
+    } else if (!scan->is_searching) {
+        cursor_begin_filtered(&scan->search, scan, from, to, is_before);
+    }
+    bool has_samples = series_cursor_fill(&scan->search);
     scan->work += SERIES_CHUNK_SAMPLES;
-    while (!found.is_there && series_cursor_next(&cursor, &found.sample)) {
-        found.is_there = !isnan(found.sample.value);
-        scan->work += 1;
+    for (uint32_t i = 0; i < batch->count && !out->is_there; i++) {
+        out->sample = (struct series_sample){ batch->times[i], batch->values[i] };
+        out->is_there = !isnan(out->sample.value) &&
+                        (query->follows_8_8 || passes(query, out->sample.time, out->sample.value));
+        scan->work += query->times_count > 0 ? VALUE_WORK : 1;
     }
-    return found;
+    scan->is_searching = has_samples && !out->is_there;
+    return !scan->is_searching;
 }
 
 /* ── buckets ─────────────────────────────────────────────────────────────────────────────────── */
@@ -117,30 +146,36 @@ static struct series_bucket clipped(const struct series_scan *scan)
                                    min_u64(scan->bucket.end, scan->query->to) };
 }
 
-/* Finds the numbers on both sides of the current bucket's start.  A run of empty buckets has the
- * same ones, so they are looked up once. */
-static void sides_find(struct series_scan *scan)
+/* Looks for the neighbours on both sides of the current bucket's start.  A run of empty buckets has
+ * the same ones, so they are looked up once.  Returns false if it has to be called again. */
+static bool sides_find(struct series_scan *scan)
 {
+    enum { NONE, BEFORE, BOTH, ALL };
     uint64_t start = clipped(scan).start;
-    if (!scan->knows_sides || (scan->before.is_there && scan->before.sample.time >= start) ||
-        (scan->after.is_there && scan->after.sample.time < start)) {
-        scan->before = neighbour_of(scan, start, /* is_before= */ true);
-        scan->after = neighbour_of(scan, start, /* is_before= */ false);
-        scan->knows_sides = true;
-        if (scan->before.is_there != scan->after.is_there) {
-            bool is_before = scan->before.is_there;
-            uint64_t time = is_before ? scan->before.sample.time : scan->after.sample.time + 1;
-            scan->beyond = neighbour_of(scan, time, is_before);
-        }
+    if (scan->sides_known == ALL && ((scan->before.is_there && scan->before.sample.time >= start) ||
+                                     (scan->after.is_there && scan->after.sample.time < start))) {
+        scan->sides_known = NONE;
     }
+    if (scan->sides_known == NONE) {
+        scan->sides_known += neighbour_find(scan, start, /* is_before= */ true, &scan->before);
+    }
+    if (scan->sides_known == BEFORE) {
+        scan->sides_known += neighbour_find(scan, start, /* is_before= */ false, &scan->after);
+    }
+    if (scan->sides_known == BOTH) {
+        bool is_before = scan->before.is_there;
+        uint64_t time = is_before ? scan->before.sample.time : scan->after.sample.time + 1;
+        scan->sides_known += scan->twa == NULL || is_before == scan->after.is_there ||
+                             neighbour_find(scan, time, is_before, &scan->beyond);
+    }
+    return scan->sides_known == ALL;
 }
 
 /* Returns the twa of a bucket without numbers.  Beyond the series' first or last number, that
  * number holds for half of the distance to its own neighbour. */
-static double twa_of_empty(struct series_scan *scan)
+static double twa_of_empty(const struct series_scan *scan)
 {
     struct series_bucket span = clipped(scan);
-    sides_find(scan);
     struct series_sample before = scan->before.sample, after = scan->after.sample;
     if (scan->before.is_there && scan->after.is_there) {
         return (series_interpolate(before, after, span.start) +
@@ -158,25 +193,59 @@ static double twa_of_empty(struct series_scan *scan)
     return NAN;
 }
 
-static void bucket_open(struct series_scan *scan)
+/* Returns true if a column of the current bucket gets its value from the neighbours. */
+static bool is_guessed(const struct series_scan *scan, uint32_t column)
+{
+    enum series_aggregator aggregator = scan->query->aggregators[column];
+    return scan->folds[column].count == 0 &&
+           (aggregator == SERIES_TWA || (aggregator == SERIES_LAST && !scan->query->follows_8_8));
+}
+
+/* Looks for the neighbours that the current bucket's values need.  Returns false if it has to be
+ * called again. */
+static bool guesses_prepare(struct series_scan *scan)
+{
+    for (uint32_t i = 0; i < scan->query->aggregators_count; i++) {
+        if (is_guessed(scan, i)) {
+            return sides_find(scan);
+        }
+    }
+    return true;
+}
+
+static double column_value(const struct series_scan *scan, uint32_t column)
+{
+    enum series_aggregator aggregator = scan->query->aggregators[column];
+    if (is_guessed(scan, column)) {
+        return aggregator == SERIES_TWA ? twa_of_empty(scan)
+               : scan->before.is_there  ? scan->before.sample.value
+                                        : NAN;
+    }
+    /* The fold of a reversed `first` would still have the previous bucket's value. */
+    bool is_missing = aggregator == SERIES_FIRST && scan->folds[column].count == 0;
+    return is_missing ? NAN : series_fold_result(&scan->folds[column]);
+}
+
+/* Opens the bucket of the next sample.  Returns false if it has to be called again. */
+static bool bucket_open(struct series_scan *scan)
 {
     const struct series_query *query = scan->query;
     scan->bucket = series_bucket_of(next_sample(scan).time, query->duration, query->alignment);
-    scan->is_open = true;
-    if (scan->twa == NULL) {
-        return;
-    }
-    struct series_bucket span = clipped(scan);
-    uint64_t edge = query->is_reverse ? span.end : span.start;
-    if (!scan->has_opened) {
+    if (scan->twa != NULL) {
+        struct series_bucket span = clipped(scan);
+        uint64_t edge = query->is_reverse ? span.end : span.start;
         /* A sample at the very end of the range is inside the bucket. */
         uint64_t outside = query->is_reverse ? min_u64(scan->bucket.end, query->to + 1) : edge;
-        scan->previous = neighbour_of(scan, outside, !query->is_reverse);
-        scan->has_opened = true;
+        if (!scan->has_opened &&
+            !neighbour_find(scan, outside, !query->is_reverse, &scan->previous)) {
+            return false;
+        }
+        for (uint32_t i = 0; scan->previous.is_there && i < query->aggregators_count; i++) {
+            series_fold_enter(&scan->folds[i], scan->previous.sample, edge);
+        }
     }
-    for (uint32_t i = 0; scan->previous.is_there && i < query->aggregators_count; i++) {
-        series_fold_enter(&scan->folds[i], scan->previous.sample, edge);
-    }
+    scan->is_open = scan->has_opened = true;
+    return true;
 }
 
 /* Adds the batch's next samples that belong to the open bucket.  Returns true if that is all of
@@ -199,8 +268,9 @@ static bool bucket_fill(struct series_scan *scan)
     return end == batch->count;
 }
 
-/* Extends the area of twa to the far edge of the open bucket. */
-static void twa_leave(struct series_scan *scan)
+/* Extends the area of twa to the far edge of the open bucket.  Returns false if it has to be called
+ * again. */
+static bool twa_leave(struct series_scan *scan)
 {
     const struct series_query *query = scan->query;
     struct series_bucket span = clipped(scan);
@@ -210,13 +280,16 @@ static void twa_leave(struct series_scan *scan)
     if (scan->is_drained) {
         uint64_t outside =
             query->is_reverse ? span.start : min_u64(scan->bucket.end, query->to + 1);
-        next = neighbour_of(scan, outside, query->is_reverse);
+        if (!neighbour_find(scan, outside, query->is_reverse, &next)) {
+            return false;
+        }
     } else {
         next = (struct series_neighbour){ !isnan(next_sample(scan).value), next_sample(scan) };
     }
     for (uint32_t i = 0; next.is_there && i < query->aggregators_count; i++) {
         series_fold_leave(&scan->folds[i], next.sample, query->is_reverse ? span.start : span.end);
     }
+    return true;
 }
 
 /* Makes the current bucket a row, and moves on to the next.  Returns false if it is not shown. */
@@ -228,10 +301,8 @@ static bool bucket_close(struct series_scan *scan, struct series_row *out)
         is_shown |= scan->folds[i].count > 0;
     }
     for (uint32_t i = 0; i < query->aggregators_count; i++) {
-        struct series_fold *fold = &scan->folds[i];
-        bool is_guessed = is_shown && fold->aggregator == SERIES_TWA && fold->count == 0;
-        out->values[i] = is_guessed ? twa_of_empty(scan) : series_fold_result(fold);
-        series_fold_reset(fold);
+        out->values[i] = column_value(scan, i);
+        series_fold_reset(&scan->folds[i]);
     }
     out->time = min_u64(scan->bucket.start + query->shown_offset, SERIES_TIME_MAX);
     scan->work += (uint64_t)query->aggregators_count * VALUE_WORK;
@@ -242,7 +313,7 @@ static bool bucket_close(struct series_scan *scan, struct series_row *out)
     return is_shown;
 }
 
-/* Returns true if an empty bucket is to be shown next, and makes it the current one. */
+/* Returns true if an empty bucket comes next, and makes it the current one. */
 static bool gap_continues(struct series_scan *scan)
 {
     const struct series_query *query = scan->query;
@@ -250,32 +321,30 @@ static bool gap_continues(struct series_scan *scan)
         return false;
     }
     scan->bucket = series_bucket_of(scan->gap_time, query->duration, query->alignment);
-    if (scan->is_drained ? scan->twa == NULL : bucket_has(scan->bucket, next_sample(scan).time)) {
-        return false;
-    }
-    if (scan->twa != NULL) {
-        sides_find(scan);
-    }
-    return scan->twa == NULL || (scan->before.is_there && scan->after.is_there);
+    return scan->is_drained ? scan->twa != NULL || !query->follows_8_8
+                            : !bucket_has(scan->bucket, next_sample(scan).time);
 }
 
 static enum series_step next_bucket(struct series_scan *scan, struct series_row *out)
 {
     if (!scan->is_open && gap_continues(scan)) {
-        (void)bucket_close(scan, out);
-        return ++scan->empty_buckets > SERIES_EMPTY_BUCKETS_MAX ? SERIES_TOO_SPARSE : SERIES_ROW;
+        bool needs_sides =
+            scan->query->follows_8_8 ? scan->twa != NULL : !scan->has_opened || scan->is_drained;
+        if (!(needs_sides ? sides_find(scan) : guesses_prepare(scan))) {
+            return SERIES_BUSY;
+        }
+        if (!needs_sides || (scan->before.is_there && scan->after.is_there)) {
+            (void)bucket_close(scan, out);
+            return ++scan->empty_buckets > SERIES_EMPTY_BUCKETS_MAX ? SERIES_TOO_SPARSE
+                                                                    : SERIES_ROW;
+        }
     }
     if (!scan->is_open && scan->is_drained) {
         return SERIES_END;
     }
-    if (!scan->is_open) {
-        bucket_open(scan);
-    }
-    if (!scan->is_drained && bucket_fill(scan)) {
+    if ((!scan->is_open && !bucket_open(scan)) || (!scan->is_drained && bucket_fill(scan)) ||
+        !guesses_prepare(scan) || (scan->twa != NULL && !twa_leave(scan))) {
         return SERIES_BUSY;
-    }
-    if (scan->twa != NULL) {
-        twa_leave(scan);
     }
     return bucket_close(scan, out) ? SERIES_ROW : SERIES_BUSY;
 }

@@ -4,8 +4,15 @@
  * The code is pure.  It returns after every chunk that it decodes, so that the caller can pause.
  * The series and the query must not change or move while the scan is in use.
  *
- * With EMPTY, the buckets between two that have samples are shown too.  With twa, an empty bucket
- * is shown if and only if the series has a number on both sides of it, even outside the range.
+ * A *neighbour* is a sample that is not NaN and passes the filters.  It may lie outside the range.
+ *
+ * With EMPTY, the buckets between two that have samples are shown too.  The other empty buckets of
+ * the range are shown if they have a neighbour on both sides.  In an empty bucket, `last` is the
+ * earlier neighbour.  A reversed range has the same buckets.
+ *
+ * A query that follows Redis 8.8 differs.  Neighbours ignore the filters.  With twa every empty
+ * bucket needs both of them, and without it the range's edges have no empty buckets.  `first` and
+ * `last` go by the order of the result.
  */
 #pragma once
 
@@ -28,7 +35,6 @@ enum series_step {
 };
 #define SERIES_TOO_SPARSE_ERROR "ERR TSDB: too many empty buckets; use COUNT, or longer buckets"
 
-/* A sample that is not NaN, or none. */
 struct series_neighbour {
     bool is_there;
     struct series_sample sample;
@@ -53,17 +59,22 @@ struct series_scan {
     /* True if the bucket of `gap_time` is next, unless it turns out to have samples. */
     bool has_gap;
     uint64_t gap_time;
-
-    /* One of the folds that are for twa, or NULL.  The remaining fields are only for twa. */
-    const struct series_fold *twa;
+    /* True once a bucket has had samples. */
     bool has_opened;
-    /* The last number of the previous bucket with samples. */
+
+    /* One of the folds that are for twa, or NULL. */
+    const struct series_fold *twa;
+    /* For twa: the last number of the previous bucket with samples. */
     struct series_neighbour previous;
-    /* If `knows_sides`, these are the numbers around the last empty bucket. */
-    bool knows_sides;
+    /* The neighbours of the last empty bucket. */
     struct series_neighbour before, after;
-    /* If only one of those two is there, this is the next number on its side. */
+    /* For twa: if only one of those two is there, this is the next neighbour on its side. */
     struct series_neighbour beyond;
+    /* How many of those three have been looked up. */
+    uint32_t sides_known;
+    /* If `is_searching`, the search for a neighbour goes on at this cursor. */
+    bool is_searching;
+    struct series_cursor search;
 };
 
 void series_scan_begin(struct series_scan *scan, const struct series *series,

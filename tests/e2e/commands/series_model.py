@@ -1,5 +1,6 @@
 """series_model.py - a time series as a dictionary, and random commands for one."""
 
+import bisect
 import math
 import random
 import statistics
@@ -68,26 +69,42 @@ class Series:
         return b"OK"
 
 
-def buckets(samples: Samples, names: list[str], duration: int, align: int, is_empty: bool
-            ) -> list[list[float]]:
-    """Aggregates samples in their order, which may be either."""
+def buckets(samples: Samples, names: list[str], duration: int, align: int, is_empty: bool,
+            span: tuple[int, int] = (0, 2 ** 63)) -> list[list[float]]:
+    """Aggregates those of the sorted samples that lie in `span`.  The others are neighbours."""
+    def start_of(at: int) -> int:
+        return at - (at - align) % duration
     found: dict[int, list[float]] = {}
     for at, value in samples:
-        found.setdefault(at - (at - align) % duration, []).append(value)
-    starts, rows, last = list(found), [], NAN
-    if is_empty and starts:
-        step = duration if starts[0] <= starts[-1] else -duration
-        starts = list(range(starts[0], starts[-1] + step, step))
-    for start in starts:
+        if span[0] <= at <= span[1]:
+            found.setdefault(start_of(at), []).append(value)
+    neighbours = [pair for pair in samples if not math.isnan(pair[1])]
+    starts, rows = set(found), []
+    if is_empty and found:
+        starts.update(range(min(found), max(found), duration))
+    if is_empty and neighbours:
+        first, final = max(span[0], neighbours[0][0]), min(span[1], neighbours[-1][0])
+        starts.update(range(start_of(first), final + 1, duration) if first <= final else ())
+    for start in sorted(starts):
         values = found.get(start, [])
         numbers = [value for value in values if not math.isnan(value)]
         counts = {"countnan": len(values) - len(numbers), "countall": len(values)}
-        last = numbers[-1] if numbers else last
+        earlier = bisect.bisect_left(neighbours, (max(start, span[0]),))
+        last = neighbours[earlier - 1][1] if earlier else NAN
         if is_empty or any(counts.get(name, len(numbers)) for name in names):
             rows.append([max(start, 0), *(
                 counts[name] if name in counts else FOLDS[name](numbers) if numbers
                 else {"sum": 0, "count": 0, "last": last}.get(name, NAN) for name in names)])
     return rows
+
+
+def differs_from_8_8(query: Any) -> bool:
+    """The module that tests compare with is that of Redis 8.8.  minidb follows 8.10, which has
+    mended EMPTY, and `first` and `last` in reverse.  `buckets` is the witness for those."""
+    names = set(query[query.index("AGGREGATION") + 1].split(",") if "AGGREGATION" in query else ())
+    return bool(("EMPTY" in query and names != {"twa"})
+                or ("REV" in query[0] and names & {"first", "last"})
+                or ("last" in names and names & {"countnan", "countall"}))
 
 
 def draw_value(rng: random.Random, kind: int) -> float:

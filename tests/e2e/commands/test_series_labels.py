@@ -12,7 +12,7 @@ import e2e_path  # noqa: F401
 import cluster
 import harness
 import wire
-from series_model import FOLDS, buckets
+from series_model import FOLDS, buckets, differs_from_8_8
 from test_change_feed import info
 
 OPTIONS = ("--partitions", "16", "--appendfsync", "no")
@@ -123,8 +123,9 @@ def draw_query(rng: random.Random, database: Database) -> tuple[list[Any], Any]:
     fold, is_reverse = rng.choice((None, rng.choice(EXACT))), name == "TS.MREVRANGE"
 
     def rows(samples: dict[int, float]) -> list[Any]:
-        inside = sorted((x for x in samples.items() if first <= x[0] <= last), reverse=is_reverse)
-        return buckets(inside, [fold], 7, 0, False) if fold else [list(x) for x in inside]
+        inside = sorted((x for x in samples.items() if first <= x[0] <= last))
+        found = buckets(inside, [fold], 7, 0, False) if fold else [list(x) for x in inside]
+        return found[::-1] if is_reverse else found
     query = [name, first, last, *options, "COUNT", count,
              *(("AGGREGATION", fold, 7) if fold else ()), "FILTER", *words]
     if rng.randrange(2):
@@ -376,7 +377,8 @@ class BesideTheModule(harness.TestCase):
                 if "COUNT" in query:
                     query[3:3] = rng.choice(((), ("FILTER_BY_VALUE", 3, 12),
                                              ("FILTER_BY_TS", *range(30, 60))))
-                self.both(*query)
+                if not differs_from_8_8(query):
+                    self.both(*query)
 
     def test_random_words(self) -> None:
         self.both("TS.ADD", "k", 1, 2, "LABELS", "a", "x", "B", "y")

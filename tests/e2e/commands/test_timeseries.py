@@ -16,7 +16,7 @@ import e2e_path  # noqa: F401
 import cluster
 import harness
 import wire
-from series_model import AGGREGATORS, Series, buckets, draw_write
+from series_model import AGGREGATORS, Series, buckets, differs_from_8_8, draw_write
 from test_backup_restore import begin, run
 from test_change_feed import Feed, commands_of, info
 
@@ -93,8 +93,7 @@ class BesideTheModel(Case):
     def query(self, rng: random.Random, model: Series) -> None:
         first, last = sorted(rng.randint(0, model.newest + 50) for _ in range(2))
         is_reverse, words = rng.random() < 0.5, []
-        rows: list[Any] = sorted((pair for pair in model.samples.items()
-                                  if first <= pair[0] <= last), reverse=is_reverse)
+        rows: list[Any] = sorted(model.samples.items())
         if rng.random() < 0.2:
             words += ["FILTER_BY_VALUE", 0.2, 40]
             rows = [row for row in rows if 0.2 <= row[1] <= 40]
@@ -107,7 +106,10 @@ class BesideTheModel(Case):
             duration, align = rng.choice((30, 700, 5000)), rng.randrange(9000)
             words += ["ALIGN", align, "AGGREGATION", ",".join(names), duration]
             words += ["EMPTY"] * is_empty
-            rows = buckets(rows, names, duration, align, is_empty)
+            rows = buckets(rows, names, duration, align, is_empty, (first, last))
+        else:
+            rows = [row for row in rows if first <= row[0] <= last]
+        rows = rows[::-1] if is_reverse else rows
         count = rng.choice((3, 10 ** 6))
         query = ("TS.REVRANGE" if is_reverse else "TS.RANGE", "k", first, last, *words,
                  "COUNT", count)
@@ -139,6 +141,54 @@ class BesideTheModel(Case):
                     self.assertEqual(copy.call("DUMP", "k"), dump, (seed, step))
                     if step % 50 == 49:
                         self.assertEqual(self.call("RESTORE", "k", 0, dump, "REPLACE"), b"OK")
+
+    def test_queries_of_sparse_series(self) -> None:
+        """Filters and NaN put many chunks between a bucket and its neighbours."""
+        for seed in SEEDS:
+            rng, model = random.Random(seed), Series()
+            model.samples = {
+                at: rng.randrange(40) if rng.random() < 0.004 else (math.nan, 50)[seed % 2]
+                for begin in rng.sample(range(0, 30000, 1000), 4)
+                for at in range(begin, begin + 700)}
+            model.newest = 31000
+            self.client.pipeline([("DEL", "k"), ("TS.CREATE", "k"), ("TS.MADD", *(
+                x for sample in sorted(model.samples.items()) for x in ("k", *sample)))])
+            for _ in range(150):
+                self.query(rng, model)
+
+    def test_twa_takes_only_neighbours_that_pass_the_filter(self) -> None:
+        """Those lie on the line y = x."""
+        self.call("TS.CREATE", "k")
+        self.call("TS.MADD", *(x for at in range(3001)
+                               for x in ("k", at, -1 if at % 1000 else at)))
+        query = "k 1300 2500 FILTER_BY_VALUE 0 3000 AGGREGATION twa 400 EMPTY".split()
+        rows = [[1200, b"1450"], [1600, b"1800"], [2000, b"2200"], [2400, b"2450"]]
+        self.assertEqual(self.call("TS.RANGE", *query), rows)
+        self.assertEqual(self.call("TS.REVRANGE", *query), rows[::-1])
+        query[1:3] = "1900", "2100"
+        self.assertEqual(self.call("TS.RANGE", *query), [[1600, b"1950"], [2000, b"2050"]])
+
+    def test_buckets_follow_the_cluster_version(self) -> None:
+        """What a script has stored stays, also when the log is replayed after the upgrade."""
+        server = self.enterContext(harness.Server(*OPTIONS, "--initial-cluster-version", "0.8"))
+        store = ("redis.call('RPUSH', 'seen', #redis.call('TS.RANGE', 'k', 3, 5, 'AGGREGATION', "
+                 "'last', 1, 'EMPTY'))")
+
+        def answers(call: Any) -> Any:
+            call("EVAL", store, 0)
+            return (call(*"TS.REVRANGE k - + AGGREGATION last 4 EMPTY".split()),
+                    call(*"TS.MRANGE 4 5 AGGREGATION last 4 EMPTY FILTER a=x".split())[0][2])
+        with wire.Client(server.port) as client:
+            client.call("TS.CREATE", "k", "LABELS", "a", "x")
+            client.call(*"TS.MADD k 1 1 k 2 2 k 8 3 k 9 4".split())
+            self.assertEqual(answers(client.call), ([[8, b"3"], [4, b"3"], [0, b"1"]], []))
+            self.assertNotIsInstance(client.call("CLUSTER", "UPGRADE"), wire.Error)
+            self.assertEqual(answers(client.call),
+                             ([[8, b"4"], [4, b"2"], [0, b"2"]], [[4, b"2"]]))
+        server.kill()
+        server.start()
+        with wire.Client(server.port) as client:
+            self.assertEqual(client.call("LRANGE", "seen", 0, -1), [b"0", b"3"])
 
     def test_the_feed_carries_what_no_plain_add_can_write(self) -> None:
         copy = self.enterContext(wire.Client(self.enterContext(harness.Server(*OPTIONS)).port))
@@ -296,7 +346,7 @@ class BesideTheModule(Case):
                          first + rng.choice((50, 3000)), "AGGREGATION", ",".join(names),
                          rng.choice((4, 30, 700)), *rng.choice(((), ("EMPTY",))))
                 # Redis loses a neighbour of twa beside NaN at a range's ends.
-                if seed % 4 != 0 or "twa" not in names:
+                if (seed % 4 != 0 or "twa" not in names) and not differs_from_8_8(query):
                     self.is_close(self.call(*query), self.real.call(*query), query)
 
     def test_older_encodings(self) -> None:

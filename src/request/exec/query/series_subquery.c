@@ -190,7 +190,7 @@ static void answer_key(struct series_job *job, struct slice key)
         answer_source(job, key, &series);
         return;
     }
-    /* The copy stays as it is while the job pauses.  It is whole, for the sake of twa. */
+    /* The copy stays as it is while the job pauses.  It is whole, for the sake of neighbours. */
     series.large = items_large_freeze(series.large, 0, tree_count(&series.large->ranked));
     if (label_filter_matches(&job->query.filter, series_labels(&series), budget.pace)) {
         job->error = answer_rows(job, key, &series, budget);
@@ -255,6 +255,7 @@ void series_part_run(struct query_job *running)
     if (label_query_read(call->argc, call->argv, &job.query) != NULL) {
         job.error = queries_malformed;
     }
+    job.query.range.follows_8_8 = !feature_is_on(call->version, FEATURE_RANGES_8_10);
     uint64_t heap_bytes = 0;
     struct tree_heap heap = { .memory_bytes = &heap_bytes };
     job.open_buckets.kind = TREE_SORTED;
