@@ -602,6 +602,17 @@ static const char *search_refusal_of(const struct request *request, struct needs
                                      : NULL;
 }
 
+/* Returns true for a transaction whose queries by labels run among its other calls, which is slower
+ * than the index, and checks no rights on keys (types/timeseries/label_walk.h). */
+static bool walks_labels(const struct dispatch *dispatch, const struct request *request,
+                         struct needs needs)
+{
+    return needs.writes_after_search && !needs.uses_indexes && !needs.checks &&
+           shard_is_one_group(dispatch->shard) &&
+           feature_is_on(dispatch->shard->keyspace.cluster_version, FEATURE_ATOMIC_LABELS) &&
+           acl_shows_all_keys(dispatch->host->acl, conn_info(request->conn));
+}
+
 /* Rejects the request and returns true if the cluster version does not yet allow searches after
  * writes in a transaction. */
 static bool refuses_as_new(struct dispatch *dispatch, struct request *request)
@@ -638,7 +649,8 @@ bool search_takes_any(struct dispatch *dispatch, struct request *request)
             needs.checks |= needs_check(dispatch, request->conn, &call);
         }
     }
-    if (request->conn == NULL || (!needs.searches && !needs.checks)) {
+    if (request->conn == NULL || (!needs.searches && !needs.checks) ||
+        walks_labels(dispatch, request, needs)) {
         return false;
     }
     const char *trouble = search_refusal_of(request, needs);

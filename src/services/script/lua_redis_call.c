@@ -28,6 +28,7 @@
 #include "services/script/reply_conversion.h"
 #include "services/search/index_catalog.h"
 #include "storage/values/value_ops.h"
+#include "types/timeseries/label_walk.h"
 
 #include <math.h>
 #include <stdio.h>
@@ -115,6 +116,7 @@ static bool is_allowed(const struct command_ctx *ctx, const struct command *comm
     bool is_barred = (command->flags & (COMMAND_NOSCRIPT | COMMAND_ADMIN)) != 0;
     if (LIKELY(is_data(command)) || (command->flags & COMMAND_PUBSUB) != 0) {
         bool is_of_index = command->id == COMMAND_ID_ft_info || command->id == COMMAND_ID_ft__list;
+        is_barred |= command->run == ts_query_command && !command_has(ctx, FEATURE_ATOMIC_LABELS);
         return !is_barred && (LIKELY(!is_of_index) || command_has(ctx, FEATURE_SCRIPTED_INFO));
     }
     for (size_t i = 0; i < ARRAY_COUNT(named); i++) {
@@ -226,6 +228,11 @@ static bool admit(lua_State *lua, struct call *call, struct slice *argv, struct 
         }
     }
     call_enter_database(&engine->arena, engine->run->database, call, argv);
+    if (UNLIKELY(call->command->run == ts_query_command) &&
+        database_must_mark(engine->run->database, argv[call->argc - 1])) {
+        argv[call->argc++] = database_prefix(arena_alloc(&engine->arena, DATABASE_PREFIX_BYTES_MAX),
+                                             engine->run->database);
+    }
     struct acl_denial denial;
     if (!user_allows(engine, call, &denial)) {
         deny(engine, &denial, reply);
@@ -301,6 +308,12 @@ static void run_other(struct script_engine *engine, struct command_ctx *inner)
     }
 }
 
+static bool run_may_read(void *context, struct slice key)
+{
+    const struct script_run *run = context;
+    return run->user == NULL || acl_may_read(run->user, database_bare(key), database_of(key));
+}
+
 static void run_data(lua_State *lua, struct script_engine *engine, struct command_ctx *inner)
 {
     uint64_t broken = seals_broken;
@@ -322,7 +335,9 @@ static void run_data(lua_State *lua, struct script_engine *engine, struct comman
     if (inner->effects != NULL) {
         effects_reclaim(inner->effects);
     }
-    if (LIKELY(inner->command->id != COMMAND_ID_ft_info) || may_see_index(engine, inner)) {
+    if (UNLIKELY(inner->command->run == ts_query_command)) {
+        label_walk_reply(inner, (struct label_reader){ run_may_read, engine->run });
+    } else if (LIKELY(inner->command->id != COMMAND_ID_ft_info) || may_see_index(engine, inner)) {
         remote_or_here(inner);
     }
     if (UNLIKELY(engine->run->stop != SCRIPT_GOES_ON)) {

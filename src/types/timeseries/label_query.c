@@ -4,17 +4,9 @@
 #include "types/timeseries/label_query.h"
 
 #include "base/text.h"
-#include "types/timeseries/commands.h"
 
 /* This is Redis's limit. */
 enum { SELECTED_MAX = 50 };
-
-/* The client's node hands these commands to request/exec/query, so they run only where a request
- * has no connection. */
-void ts_query_command(struct command_ctx *ctx)
-{
-    reply_errorf(ctx->reply, "ERR '%s' is not allowed here", ctx->command->name);
-}
 
 static bool ends_selection(struct slice word)
 {

@@ -35,6 +35,13 @@ static inline bool series_is_remote(const struct command_ctx *ctx)
     return remote_of(ctx) != NULL;
 }
 
+/* Returns true if the command runs where all partitions are, which needs a cluster of one group. */
+static inline bool series_sees_all_keys(const struct command_ctx *ctx)
+{
+    uint32_t count = ctx->effects != NULL ? ctx->effects->range.count : 0;
+    return !series_is_remote(ctx) && (count == 0 || count == ctx->keyspace->count);
+}
+
 /* The next three functions may be called only by commands with COMMAND_OTHER_KEYS in their effect.
  * This one appends the links of `key` to `out`. */
 enum series_peek series_peek_links(struct command_ctx *ctx, struct slice key, struct buffer *out);

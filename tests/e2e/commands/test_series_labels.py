@@ -19,12 +19,20 @@ OPTIONS = ("--partitions", "16", "--appendfsync", "no")
 SERVER = harness.Server(*OPTIONS)
 MODULE = os.environ.get("REDISTIMESERIES", "")
 SEEDS = range(int(os.environ.get("SEEDS", 3)))
+BEFORE_A_WRITE = [("MULTI",), ("TS.QUERYINDEX", "a=x"), ("TS.CREATE", "new"), ("EXEC",)]
 KEYS, NAMES, VALUES = [f"k{n}" for n in range(24)], "abc", "xyz"
 EXACT = ["min", "max", "sum", "count", "range"]
 FILL = """for n = 1, ARGV[1] do
               redis.call('TS.ADD', 's' .. n, 1, n, 'LABELS', 'all', 'yes', 'id', n, 'pad', ARGV[2])
           end"""
+CALL = "return redis.call(unpack(ARGV))"
 Labels = dict[str, str]
+UNWRAP = """local function plain(x)
+                if type(x) ~= 'table' then return x elseif x.ok then return x.ok end
+                for i = 1, #x do x[i] = plain(x[i]) end
+                return x
+            end
+            return plain(redis.call(unpack(ARGV)))"""
 Database = dict[str, tuple[Labels, dict[int, float]]]
 
 
@@ -144,13 +152,15 @@ def draw_query(rng: random.Random, database: Database) -> tuple[list[Any], Any]:
 
 
 class Case(harness.TestCase):
-    def follow_the_model(self, clients: list[wire.Client], seed: int, steps: int) -> None:
-        """A query follows its writes in a pipeline or in a transaction, or on another node."""
+    def follow_the_model(self, clients: list[wire.Client], seed: int, steps: int, ways: int = 5
+                         ) -> None:
+        """A query follows its writes in a pipeline or in a transaction, or on another node.  The
+        last two ways need one group: it precedes a write, or is in a script."""
         rng = random.Random(seed)
         databases: list[Database] = [{}, {}]
         clients[0].call("FLUSHALL")
         for _ in range(steps):
-            at, way = rng.choice((0, 0, 1)), rng.randrange(3)
+            at, way = rng.choice((0, 0, 1)), rng.randrange(ways)
             writes = flat(draw_change(rng, databases, at) for _ in range(3))
             query, wanted = draw_query(rng, databases[at])
             commands = [("SELECT", at), *writes, query]
@@ -158,6 +168,12 @@ class Case(harness.TestCase):
                 replies = rng.choice(clients).pipeline(commands)
             elif way == 1:
                 replies = rng.choice(clients).pipeline([("MULTI",), *commands, ("EXEC",)])[-1]
+            elif way == 3:
+                replies = rng.choice(clients).pipeline(
+                    [("MULTI",), *commands, ("DEL", "nothing"), ("EXEC",)])[-1][:-1]
+            elif way == 4:
+                call = (rng.choice(("EVAL", "EVAL_RO")), UNWRAP, 0, *query)
+                replies = rng.choice(clients).pipeline([*commands[:-1], call])
             else:
                 replies = rng.choice(clients).pipeline(commands[:-1])
                 replies += rng.choice(clients).pipeline([commands[0], query])
@@ -209,29 +225,52 @@ class OneNode(Case):
         replies = self.client.pipeline([("MULTI",), query, ("SELECT", 1), query, ("EXEC",), query])
         self.assertEqual(replies[-2:], [[[[b"k", [], [1, b"2"]]], b"OK", []], []])
 
+    def test_a_script_sees_its_own_writes(self) -> None:
+        self.client.pipeline([line.split() for line in (
+            "TS.CREATE raw", "TS.CREATE sum LABELS a x", "TS.CREATE gone LABELS a x",
+            "TS.CREATERULE raw sum AGGREGATION sum 10")])
+        reply = self.call("EVAL", """
+            redis.call('DEL', 'gone')
+            redis.call('TS.ADD', 'new', 1, 2, 'LABELS', 'a', 'x')
+            redis.call('TS.ADD', 'raw', 11, 5)
+            local found = redis.call('TS.MGET', 'LATEST', 'FILTER', 'a=x')
+            return {found, redis.call('DEL', unpack(redis.call('TS.QUERYINDEX', 'a=x')))}""", 0)
+        self.assertEqual(reply, [[[b"new", [], [1, b"2"]], [b"sum", [], [10, b"5"]]], 2])
+        self.assertEqual(self.call("KEYS", "*"), [b"raw"])
+
+    def test_a_bad_query_fails_alone_in_its_transaction(self) -> None:
+        replies = self.client.pipeline([("MULTI",), ("SET", "k", 1), ("TS.QUERYINDEX", "a"),
+                                        ("INCR", "k"), ("EXEC",)])[-1]
+        self.assertEqual((replies[0], replies[2]), (b"OK", 2))
+        self.assertIn("failed parsing labels", str(replies[1]))
+
     def test_what_is_refused(self) -> None:
-        replies = self.client.pipeline([("MULTI",), ("TS.QUERYINDEX", "a=x"), ("TS.CREATE", "k"),
-                                        ("EXEC",)])
-        self.assertIn("cannot write after a search", str(replies[-1]))
+        server = self.enterContext(harness.Server(*OPTIONS, "--initial-cluster-version", "0.8"))
+        client = self.enterContext(wire.Client(server.port))
+        self.assertIn("cannot write after a search", str(client.pipeline(BEFORE_A_WRITE)[-1]))
         self.assertIn("not allowed from script",
-                      str(self.call("EVAL", "return redis.call('TS.QUERYINDEX', 'a=x')", 0)))
+                      str(client.call("EVAL", CALL, 0, "TS.QUERYINDEX", "a=x")))
         self.assertIn("too many", str(self.call("TS.QUERYINDEX", "a=(%sx)" % ("x," * 40000))))
 
     def test_rights(self) -> None:
         for key in "mine", "theirs":
             self.call("TS.CREATE", key, "LABELS", "a", "x", "name", key)
-        self.call("ACL", "SETUSER", "u", "on", "nopass", "%R~mine", "+@timeseries")
+        self.call("ACL", "SETUSER", "u", "on", "nopass", "%R~mine", "~new", "+@timeseries",
+                  "+@scripting", "+@transaction")
         with wire.Client(SERVER.port) as user:
             self.assertEqual(user.call("AUTH", "u", "any"), b"OK")
             self.assertEqual(user.call("TS.QUERYINDEX", "a=x"), [b"mine"])
             self.assertEqual(user.call("TS.MGET", "FILTER", "name=mine"), [[b"mine", [], []]])
             for query in ("TS.MGET FILTER a=x", "TS.MRANGE - + FILTER a=x GROUPBY a REDUCE sum"):
                 self.assertIn("NOPERM", str(user.call(*query.split())))
+                self.assertIn("NOPERM", str(user.call("EVAL", CALL, 0, *query.split())))
+            self.assertEqual(user.call("EVAL", CALL, 0, "TS.QUERYINDEX", "a=x"), [b"mine"])
+            self.assertIn("cannot write after a search", str(user.pipeline(BEFORE_A_WRITE)[-1]))
 
     def test_a_user_of_another_database_learns_nothing(self) -> None:
         self.call("TS.CREATE", "k", "LABELS", "a", "x")
         self.call("ACL", "SETUSER", "tenant", "on", "nopass", "~*", "+@all", "db=1",
-                  "(db=0 ~* +exists)")
+                  "(db=0 ~* +exists +select)")
         with wire.Client(SERVER.port) as user:
             self.assertEqual(user.call("AUTH", "tenant", "any"), b"OK")
             for query in "TS.QUERYINDEX a=x", "TS.MGET FILTER a=x", "TS.MRANGE - + FILTER a=y":
@@ -239,6 +278,9 @@ class OneNode(Case):
             self.assertEqual(user.pipeline([line.split() for line in (
                 "MULTI", "SELECT 1", "TS.CREATE own LABELS a x", "TS.QUERYINDEX a=x", "EXEC",
                 "TS.QUERYINDEX a=x")])[-2:], [[b"OK", b"OK", [b"own"]], [b"own"]])
+            self.assertEqual(user.call("EVAL", CALL, 0, "TS.QUERYINDEX", "a=x"), [b"own"])
+            self.assertIn("ACL failure", str(user.call(
+                "EVAL", f"redis.call('SELECT', 0) {CALL}", 0, "TS.QUERYINDEX", "a=x")))
 
     def test_a_request_in_json_names_its_database(self) -> None:
         self.client.pipeline([line.split() for line in (
@@ -306,16 +348,27 @@ class OneNode(Case):
             for query in "TS.QUERYINDEX all=yes", "TS.MGET FILTER all=yes":
                 self.assertGreater(client.call("DEBUG", "UNLOAD"), 0)
                 self.assertEqual(len(client.call(*query.split())), 3000)
+                self.assertGreater(client.call("DEBUG", "UNLOAD"), 0)
+                self.assertEqual(len(client.call("EVAL", CALL, 0, *query.split())), 3000)
             self.assertGreater(client.call("DEBUG", "UNLOAD"), 0)
             client.pipeline([("RENAME", "s1", "new"), ("EXPIRE", "s2", 1000), ("DEL", "s3")])
             self.assertEqual(client.call("TS.QUERYINDEX", "id=(1,2,3)"), [b"new", b"s2"])
 
 
 class Groups(Case):
+    def test_one_group(self) -> None:
+        nodes = self.enterContext(cluster.Quick(3, *OPTIONS, groups=1))
+        self.follow_the_model([self.enterContext(wire.Client(node.port)) for node in nodes.nodes],
+                              1, 150)
+
     def test_five_nodes(self) -> None:
         nodes = self.enterContext(cluster.Quick(5, *OPTIONS, groups=8))
         clients = [self.enterContext(wire.Client(node.port)) for node in nodes.nodes]
-        self.follow_the_model(clients, 1, 150)
+        self.follow_the_model(clients, 1, 150, ways=3)
+        for client in clients:
+            self.assertIn("several groups",
+                          str(client.call("EVAL", CALL, 0, "TS.QUERYINDEX", "a=x")))
+            self.assertIn("cannot write after a search", str(client.pipeline(BEFORE_A_WRITE)[-1]))
 
         self.show_open_buckets(clients)
 
