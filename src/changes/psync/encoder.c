@@ -9,6 +9,7 @@
 #include "rdb/rdb_file.h"
 #include "rdb/rdb_value.h"
 #include "services/table.h"
+#include "storage/values/bloom.h"
 #include "storage/values/value_ops.h"
 
 enum { STAMPS_PER_PING = 1000000000 };
@@ -69,6 +70,19 @@ static bool needs_other_module(const struct encoder *encoder, const struct slice
             !rdb_modules_can_load(encoder->modules, type_of_opcode(command->opcode)));
 }
 
+/* Returns true if the command creates a value in an encoding that the replica's modules refuse,
+ * such as a filter of Valkey's family at a Redis. */
+static bool has_foreign_value(const struct encoder *encoder, const struct slice words[4])
+{
+    if (slice_equal(words[0], slice_from("BF.LOADCHUNK"))) {
+        return slice_equal(words[2], slice_from("1")) && bloom_header_is_of_valkey(words[3]);
+    }
+    struct rdb_form form;
+    return encoder->dialect != NULL && slice_equal(words[0], slice_from("RESTORE")) &&
+           rdb_take_form(&(struct rdb_reader){ .rest = words[3] }, &form) == RDB_OK &&
+           form.number == RDB_FORM_MODULE && !rdb_dialect_loads(encoder->dialect, form.module);
+}
+
 /* Takes the commit's next command and returns it, or an empty slice if the replica may not
  * understand the command. */
 static struct slice next_filtered(struct encoder *encoder)
@@ -101,7 +115,9 @@ static struct slice next_filtered(struct encoder *encoder)
         /* Its last argument holds the commands that Redis needs instead (series_emit.c). */
         return words[4];
     }
-    if (lacks_module || may_miss) {
+    bool is_refused = lacks_module || has_foreign_value(encoder, words);
+    encoder->lacks_key |= is_refused && !slice_begins(words[0], "FT.");
+    if (is_refused || may_miss) {
         rdb_tally_add(&encoder->lost_keys, words[1]);
     }
     bool is_unknown = expires || lacks_module || slice_equal(words[0], slice_from("XNACK"));

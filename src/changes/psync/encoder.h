@@ -23,8 +23,10 @@ struct encoder {
     /* The replication offset after the last byte that does not belong to a PING. */
     uint64_t changes_end;
     struct rdb_tally lost_expiries, lost_keys;
-    /* The replica's server version, or NULL.  It is used only for warnings, and changes no byte of
-     * the stream. */
+    /* True once a command has written a key that the replica cannot hold. */
+    bool lacks_key;
+    /* The replica's server version, or NULL.  It is used only to find what the replica cannot take,
+     * and changes no byte of the stream. */
     const struct rdb_dialect *dialect;
     /* A count of the function libraries that were sent although the replica cannot run them. */
     struct rdb_tally libraries;

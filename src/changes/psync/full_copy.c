@@ -7,6 +7,7 @@
 #include "base/crc64.h"
 #include "base/mem.h"
 #include "base/text.h"
+#include "changes/psync/readout_words.h"
 #include "partition/shard.h"
 #include "rdb/rdb_dump_payload.h"
 #include "rdb/rdb_file.h"
@@ -57,21 +58,6 @@ static void held_let_go(struct full_copy *copy)
 
 /* ── chunks ──────────────────────────────────────────────────────────────────────────────────── */
 
-/* Finds `name` in a reply to the export command READOUT, and parses the number on the rest of that
- * line.  Advances *rest past the line, and returns false if there is no such number. */
-static bool line_behind(struct slice *rest, const char *name, uint64_t *out_number)
-{
-    const char *at = memmem(rest->data, rest->size, name, strlen(name));
-    const char *end = rest->data + rest->size;
-    at = at != NULL ? at + strlen(name) : end;
-    const char *line_end = memchr(at, '\r', (size_t)(end - at));
-    if (line_end == NULL || end - line_end < 2) {
-        return false;
-    }
-    *rest = slice_make(line_end + 2, (size_t)(end - line_end) - 2);
-    return text_to_u64(slice_make(at, (size_t)(line_end - at)), out_number);
-}
-
 static void failure_take(struct full_copy *copy, struct slice resp)
 {
     /* A BUSY error counts little, because a partition that others are reading is soon free.  Other
@@ -94,15 +80,15 @@ static bool group_take(struct full_copy *copy, struct slice resp)
 {
     uint64_t first = 0;
     uint64_t count = 0;
-    bool is_good = line_behind(&resp, "first\r\n:", &first) &&
-                   line_behind(&resp, "count\r\n:", &count) &&
-                   line_behind(&resp, "ticket\r\n:", &copy->ticket);
+    bool is_good = readout_take_number(&resp, "first\r\n:", &first) &&
+                   readout_take_number(&resp, "count\r\n:", &count) &&
+                   readout_take_number(&resp, "ticket\r\n:", &copy->ticket);
     copy->end = (uint32_t)(first + count);
     copy->is_counting = copy->is_sized;
     copy->size = 0;
     if (is_good && copy->converter.dialect != NULL) {
         uint64_t size = 0;
-        is_good = line_behind(&resp, "position\r\n$", &size) && size <= resp.size &&
+        is_good = readout_take_number(&resp, "position\r\n$", &size) && size <= resp.size &&
                   position_read(slice_make(resp.data, size), &copy->position);
     }
     return is_good && copy->end > copy->partition && copy->end <= copy->partitions;
@@ -126,8 +112,8 @@ static bool piece_take(struct full_copy *copy, struct slice resp)
     /* The export's handle in the reply, which is 0 if this is the partition's last chunk. */
     uint64_t ticket = 0;
     uint64_t size = 0;
-    if (!line_behind(&resp, "ticket\r\n:", &ticket) || !line_behind(&resp, "data\r\n$", &size) ||
-        size > resp.size) {
+    if (!readout_take_number(&resp, "ticket\r\n:", &ticket) ||
+        !readout_take_number(&resp, "data\r\n$", &size) || size > resp.size) {
         return false;
     }
     if (copy->ticket == 0) {
@@ -144,6 +130,10 @@ static bool piece_take(struct full_copy *copy, struct slice resp)
     } else if (!rdb_convert(&copy->converter, slice_make(resp.data, size), &copy->held) ||
                (ticket == 0 && !rdb_converter_is_between_records(&copy->converter))) {
         return false;
+    }
+    if (copy->converter.lost_keys.count > 0 && !copy->lacks_keys) {
+        copy->lacks_keys = true;
+        gap_wake(copy->gap);
     }
     if (ticket == 0) {
         copy->piece = 0;
@@ -173,7 +163,7 @@ static bool piece_take(struct full_copy *copy, struct slice resp)
 static bool functions_take(struct full_copy *copy, struct slice resp)
 {
     uint64_t size = 0;
-    if (!line_behind(&resp, "$", &size) || size > resp.size || size < RDB_FOOTER_BYTES) {
+    if (!readout_take_number(&resp, "$", &size) || size > resp.size || size < RDB_FOOTER_BYTES) {
         return false;
     }
     buffer_append(&copy->held, resp.data, size - RDB_FOOTER_BYTES);
@@ -210,12 +200,7 @@ void full_copy_ask(struct full_copy *copy, psync_ask_fn *ask, void *context)
     }
     char texts[3][TEXT_I64_BYTES_MAX];
     struct slice argv[] = { slice_from("READOUT"), [4] = slice_from("TWICE") };
-    uint64_t number = 0;
-    /* The export command READOUT names a partition by a key, so this searches for a number that
-     * hashes to the wanted partition. */
-    do {
-        argv[1] = slice_make(texts[0], text_from_u64(number++, texts[0]));
-    } while (keyspace_partition(keyspace, argv[1]) != copy->partition);
+    argv[1] = readout_key_in(keyspace, copy->partition, texts[0]);
     argv[2] = slice_make(texts[1], text_from_u64(copy->ticket, texts[1]));
     argv[3] = slice_make(texts[2], text_from_u64(copy->piece, texts[2]));
     bool has_all = feature_is_on(keyspace->cluster_version, FEATURE_TRANSACTIONS);

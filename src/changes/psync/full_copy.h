@@ -45,6 +45,8 @@ struct full_copy {
     /* True if the client has taken all ready bytes, so the next chunk should be requested. */
     bool is_wanted;
     bool is_lost;
+    /* True once a key has been left out, because the replica lacks its module. */
+    bool lacks_keys;
     uint32_t partition, partitions;
     /* The range of partitions that the current point-in-time export (READOUT) covers.  `end` is
      * exclusive. */

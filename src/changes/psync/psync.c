@@ -5,9 +5,11 @@
 #include "changes/psync/psync.h"
 
 #include "base/assert.h"
+#include "base/compare.h"
 #include "base/mem.h"
 #include "changes/changes.h"
 #include "changes/psync/acks.h"
+#include "changes/psync/copy_check.h"
 #include "changes/psync/encoder.h"
 #include "changes/psync/full_copy.h"
 #include "config/config.h"
@@ -30,6 +32,9 @@ enum {
     /* The number of heartbeats to wait for the stream to reach a replica's offset.  One is too few,
      * because a node with a faster clock may have sent the replica later data. */
     SEEK_HEARTBEATS = 3,
+    /* A replica that is refused comes back each second.  This is the least time between two log
+     * messages about that, and between two copies that are read only to be given up. */
+    REFUSAL_PAUSE_MS = 60000,
 };
 
 enum state {
@@ -46,6 +51,16 @@ enum state {
     ONLINE,
 };
 
+/* What this node has learned about keys that the replicas with one set of modules cannot hold. */
+struct losses {
+    /* The commit timestamp at which a stream was last ended for such a key, or 0.  No replica can
+     * continue across it, even if the key is gone by now. */
+    uint64_t stamp;
+    /* The time until which full copies are refused, because one has met such a key.  It is on the
+     * clock of shard->timer_ms. */
+    uint64_t refused_until_ms;
+};
+
 struct psync {
     struct changes *changes;
     struct list sessions;
@@ -53,6 +68,10 @@ struct psync {
     /* The earliest time at which the next export of all keys (READOUT) for a replica may begin, on
      * the clock of shard->timer_ms. */
     uint64_t next_readout_ms;
+    /* The earliest time at which the next refusal is logged, on the same clock. */
+    uint64_t next_refusal_log_ms;
+    /* The index is rdb_dialect.modules. */
+    struct losses losses[(RDB_REDIS | RDB_VALKEY) + 1];
     struct checkpoints checkpoints;
 };
 
@@ -68,12 +87,19 @@ struct session {
      * does not apply. */
     bool is_waiting;
     bool has_named_loss, has_named_module;
+    /* True if the session has ended because its copy would lack keys. */
+    bool is_refused;
     enum rdb_filter filter;
-    /* The reason why the session ends, or NULL.  The string is static, or belongs to the cursor. */
+    /* The reason why the session ends, or NULL.  The string is static, or belongs to the cursor
+     * or the check. */
     const char *error;
+    /* The reason why the replica needs a full copy, which is logged when that begins. */
+    char copy_reason[160];
     char address[64], server[48], mark[MARK_BYTES + 1];
     const struct rdb_dialect *dialect;
     struct replication_id id;
+    /* The check that has to pass before anything is sent, or NULL once it has. */
+    struct copy_check *check;
     struct cursor *cursor;
     struct full_copy *copy;
     struct encoder encoder;
@@ -203,6 +229,58 @@ static enum gap_result fail(struct session *session, const char *error, struct b
     return GAP_DONE;
 }
 
+static const char modules_missing[] =
+    "the replica would lack JSON documents, filters, sketches or time series; set psync-modules "
+    "yes if it can load them, or psync-modules no to leave them out";
+
+/* Ends a session whose copy would lack keys. */
+static enum gap_result refuse(struct session *session, const char *reason, struct buffer *out)
+{
+    struct psync *psync = session->psync;
+    session->is_refused = true;
+    if (timer_ms(session) >= psync->next_refusal_log_ms) {
+        psync->next_refusal_log_ms = timer_ms(session) + REFUSAL_PAUSE_MS;
+        log_event(psync->changes->log, LOG_WARN, "psync_refused",
+                  LOG_STR("replica", session->address), LOG_STR("dialect", session->server),
+                  LOG_STR("reason", reason));
+    }
+    return fail(session, reason, out);
+}
+
+/* Returns true if the replica has to get every key.  A tool that only watches the changes has no
+ * copy, and a file without changes is in minidb's own format, which holds all types. */
+static bool must_be_whole(const struct session *session)
+{
+    return session->is_replica && session->filter == RDB_FILTER_ALL &&
+           session->psync->changes->config->psync_modules != PSYNC_MODULES_NO;
+}
+
+static struct losses *losses_of(const struct session *session)
+{
+    return &session->psync->losses[session->dialect->modules];
+}
+
+static enum gap_result await_check(struct session *session, struct buffer *out)
+{
+    const struct copy_check *check = session->check;
+    if (!check->is_done) {
+        return GAP_WAITS;
+    }
+    if (slice_begins(slice_from(check->error), "CLUSTERDOWN")) {
+        return refuse(session, check->error, out);
+    }
+    if (must_be_whole(session) && !copy_check_fits(check, session->dialect->modules)) {
+        return refuse(session, modules_missing, out);
+    }
+    /* A replica tries again by itself.  For other clients the full copy does that. */
+    if (must_be_whole(session) && check->error[0] != '\0') {
+        return fail(session, check->error, out);
+    }
+    copy_check_close(session->check);
+    session->check = NULL;
+    return GAP_MORE;
+}
+
 /* Replaces the session's cursor by one at `from`.  Closing the old cursor first ensures that the
  * limit on cursors cannot refuse the new one. */
 static void open_cursor(struct session *session, const struct position *from)
@@ -230,7 +308,7 @@ static enum gap_result start_over(struct session *session, const char *reason)
 {
     session->state = PREPARING;
     session->encoder = (struct encoder){ 0 };
-    log_begun(session, "full", reason);
+    (void)snprintf(session->copy_reason, sizeof(session->copy_reason), "%s", reason);
     open_cursor(session, NULL);
     return GAP_MORE;
 }
@@ -286,6 +364,10 @@ static enum gap_result seek(struct session *session, struct buffer *out)
     if (!encoder_can_reach(encoder, session->psync->changes->shard->clock.last)) {
         return start_over(session, "it is twelve days behind, or a clock has jumped");
     }
+    if (must_be_whole(session) &&
+        (encoder->lacks_key || encoder->at.stamp < losses_of(session)->stamp)) {
+        return start_over(session, "a key was written that it cannot hold");
+    }
     buffer_append_text(out, "+CONTINUE ");
     replication_id_write(&session->id, out);
     buffer_append_text(out, "\r\n");
@@ -313,6 +395,9 @@ static void close_copy(struct session *session)
 static enum gap_result prepare(struct session *session, struct buffer *out)
 {
     if (session->copy == NULL) {
+        if (must_be_whole(session) && timer_ms(session) < losses_of(session)->refused_until_ms) {
+            return refuse(session, modules_missing, out);
+        }
         struct commit first;
         enum cursor_result result = cursor_next(session->cursor, &first);
         if (result == CURSOR_WAITS) {
@@ -347,6 +432,9 @@ static enum gap_result prepare(struct session *session, struct buffer *out)
         buffer_printf(out, "$%" PRIu64 "\r\n", session->copy->size);
     } else {
         buffer_printf(out, "$EOF:%s\r\n", session->mark);
+    }
+    if (session->is_replica) {
+        log_begun(session, "full", session->copy_reason);
     }
     session->state = COPYING;
     return GAP_MORE;
@@ -391,6 +479,13 @@ static enum gap_result send_commits(struct session *session, struct buffer *out)
     while (out->size < CHANGES_SLICE_BYTES) {
         struct commit commit;
         struct slice bytes = encoder_take(encoder, CHANGES_SLICE_BYTES);
+        /* The rest of the commit is not sent, so the replica applies none of it. */
+        session->is_refused |=
+            (encoder->lacks_key || session->lost_keys > 0) && must_be_whole(session);
+        if (UNLIKELY(session->is_refused)) {
+            losses_of(session)->stamp = max_u64(losses_of(session)->stamp, encoder->at.stamp + 1);
+            return out->size > 0 ? GAP_MORE : refuse(session, modules_missing, out);
+        }
         if (bytes.size > 0) {
             buffer_append_slice(out, bytes);
             continue;
@@ -425,6 +520,13 @@ static enum gap_result send_commits(struct session *session, struct buffer *out)
 
 static enum gap_result advance(struct session *session, struct buffer *out)
 {
+    if (session->check != NULL) {
+        return await_check(session, out);
+    }
+    if (session->copy != NULL && session->copy->lacks_keys && must_be_whole(session)) {
+        losses_of(session)->refused_until_ms = timer_ms(session) + REFUSAL_PAUSE_MS;
+        return refuse(session, modules_missing, out);
+    }
     switch (session->state) {
     case SEEKING:
         return seek(session, out);
@@ -486,7 +588,7 @@ static void hear(struct gap *gap, struct slice bytes)
 static void release(struct gap *gap)
 {
     struct session *session = (struct session *)gap;
-    if (session->is_replica) {
+    if (session->is_replica && !(session->is_refused && session->state <= PREPARING)) {
         log_event(session->psync->changes->log, LOG_INFO, "psync_ended",
                   LOG_STR("replica", session->address), LOG_U64("offset", session->acks.offset),
                   LOG_STR("reason", session->error != NULL ? session->error : "disconnected"));
@@ -494,6 +596,8 @@ static void release(struct gap *gap)
     if (session->state == ONLINE && session->is_psync && session->error != clock_jumped) {
         tell_end(session);
     }
+    copy_check_close(session->check);
+    session->check = NULL;
     close_copy(session);
     cursor_close(session->cursor);
     buffer_free(&session->acks.input);
@@ -507,7 +611,8 @@ static void choose_dialect(struct session *session, const struct conn_handshake 
     /* These Redis versions are encoded as in the option psync-dialect: ten times the major version,
      * plus the minor. */
     enum { REDIS_7_0 = 70, REDIS_8_8 = 88 };
-    const char *suffix = session->psync->changes->config->psync_modules ? "+modules" : "";
+    const char *suffix =
+        session->psync->changes->config->psync_modules == PSYNC_MODULES_YES ? "+modules" : "";
     (void)snprintf(session->server, sizeof(session->server), "valkey-%s%s", handshake->version,
                    suffix);
     if (rdb_dialect_of(slice_from(session->server)) == NULL) {
@@ -579,6 +684,11 @@ struct gap *psync_open(struct psync *psync, const struct conn *conn, const struc
     choose_dialect(session, handshake);
     choose_address(session, conn_state(conn));
     begin(session, id, next);
+    if (session->filter == RDB_FILTER_ALL &&
+        (session->state == PREPARING || must_be_whole(session)) &&
+        feature_is_on(shard->keyspace.cluster_version, FEATURE_MODULE_TYPES)) {
+        session->check = copy_check_open(&shard->keyspace, &session->gap);
+    }
     return &session->gap;
 }
 
@@ -637,6 +747,9 @@ static bool is_paced(const struct session *session)
 
 static uint64_t due_ms(const struct session *session)
 {
+    if (copy_check_is_due(session->check)) {
+        return 0;
+    }
     uint64_t copy_ms = session->copy != NULL ? full_copy_due_ms(session->copy) : UINT64_MAX;
     uint64_t pace_ms = is_paced(session) ? session->psync->next_readout_ms : 0;
     return copy_ms > pace_ms ? copy_ms : pace_ms;
@@ -649,7 +762,9 @@ void psync_step(struct psync *psync, psync_ask_fn *ask, void *context)
         if (session->is_replica && !session->is_released && session->gap.conn != NULL) {
             watch_replica(session);
         }
-        if (due_ms(session) <= timer_ms(session)) {
+        if (copy_check_is_due(session->check)) {
+            copy_check_ask(session->check, ask, context);
+        } else if (due_ms(session) <= timer_ms(session)) {
             if (is_paced(session)) {
                 psync->next_readout_ms = timer_ms(session) + READOUT_PAUSE_MS;
             }

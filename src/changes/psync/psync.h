@@ -9,7 +9,10 @@
  * The node that serves a replica sends checkpoints to the other nodes, so that any of them can
  * continue from the replica's offset.
  *
- * Read next: full_copy.h, encoder.h, checkpoints.h, acks.h.
+ * A replica that lacks keys must not look whole.  So unless psync-modules is no, a replica is
+ * refused while there is a key that it cannot hold, and its link is closed when one is written.
+ *
+ * Read next: copy_check.h, full_copy.h, encoder.h, checkpoints.h, acks.h.
  */
 #pragma once
 

@@ -8,6 +8,7 @@
  *   READOUT key GROUP             begins to read all partitions of the key's group
  *   READOUT key ALL               begins to read all partitions of all groups
  *   READOUT key ORIGIN            describes the key's group (cli/backup/cli_origin_cluster_info.h)
+ *   READOUT key MODULES           tells which types of modules there are, without reading keys
  *
  * The reply is a map: `partition`, the number of `partitions`, the `ticket` (0 with the last
  * chunk), the number of `keys` that begin in the chunk, and the chunk as `data`.  The concatenated
@@ -21,6 +22,10 @@
  * ALL has the same reply; across groups it is a transaction that briefly locks all of them.  ALL
  * adds its `position` in the stream of changes, unless there is one group whose leader has logged
  * nothing since its start.
+ *
+ * MODULES describes the partitions from the key's on, up to the end of its group or to one that is
+ * damaged or disputed.  It returns their `types`, with a bit for each code of storage/types.def,
+ * and the `next` partition to ask for.
  *
  * READOUT is answered like any read of the key: by the partition's leader, whichever node is asked,
  * and with all writes that were acknowledged before.  Each chunk is sent only once.  If a reply was
@@ -83,6 +88,10 @@ int readout_prepare(struct command_ctx *ctx)
     if (ctx->argc == ARGC_GROUP &&
         (slice_equal_nocase(ctx->argv[2], "GROUP") ||
          (slice_equal_nocase(ctx->argv[2], "ORIGIN") && command_has(ctx, FEATURE_IMPORT_RECORD)))) {
+        return 0;
+    }
+    if (ctx->argc == ARGC_GROUP && args_is(ctx, 2, "modules") &&
+        command_has(ctx, FEATURE_MODULE_TYPES)) {
         return 0;
     }
     if (readout_is_of_all(ctx->argc, ctx->argv)) {
@@ -307,6 +316,20 @@ static void tell_origin(struct command_ctx *ctx, uint32_t partition)
     reply_field_integer(ctx->reply, "next_slot", (first + count) << keyspace->slot_shift);
 }
 
+static void tell_modules(struct command_ctx *ctx, uint32_t partition)
+{
+    const struct keyspace *keyspace = ctx->keyspace;
+    const void *context = keyspace->groups.context;
+    uint64_t types = 0;
+    do {
+        types |= kv_module_types(keyspace->partitions[partition++]);
+    } while (partition % keyspace_group_width(keyspace) != 0 &&
+             (context == NULL || !keyspace->groups.is_unfit(context, partition)));
+    reply_map(ctx->reply, 2);
+    reply_field_integer(ctx->reply, "types", types);
+    reply_field_integer(ctx->reply, "next", partition);
+}
+
 static struct readout *find(struct command_ctx *ctx, uint32_t partition)
 {
     uint64_t ticket = 0;
@@ -326,7 +349,13 @@ static struct readout *find(struct command_ctx *ctx, uint32_t partition)
 static void read_out(struct command_ctx *ctx, uint32_t partition, bool is_copy)
 {
     if (ctx->argc == ARGC_GROUP) {
-        (slice_equal_nocase(ctx->argv[2], "ORIGIN") ? tell_origin : begin_group)(ctx, partition);
+        if (args_is(ctx, 2, "origin")) {
+            tell_origin(ctx, partition);
+        } else if (args_is(ctx, 2, "modules")) {
+            tell_modules(ctx, partition);
+        } else {
+            begin_group(ctx, partition);
+        }
         return;
     }
     struct readout *readout = find(ctx, partition);

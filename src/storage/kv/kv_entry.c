@@ -206,7 +206,9 @@ bool kv_entry_patch(struct kv_entry *entry, const struct kv_entry_plan *plan, ui
 {
     unsigned flags = kv_entry_flags(entry);
     unsigned form = (flags & KV_ENTRY_VALUE_FORM) >> 2;
-    if (((flags ^ plan->flags) & KV_ENTRY_LAYOUT) != 0 || form == 3) {
+    /* The type stays too, because the store counts its keys by type. */
+    unsigned kept = KV_ENTRY_LAYOUT | KV_ENTRY_TYPE | KV_ENTRY_RAW;
+    if (((flags ^ plan->flags) & kept) != 0 || form == 3) {
         return false;
     }
     size_t old_text_size = inline_size(entry, form);

@@ -54,11 +54,13 @@ struct kv_tier {
     struct buffer unread;
 };
 
-/* The counts of the keys outside database 0. */
+/* The counts of the keys outside database 0, and of those of modules' types. */
 struct kv_databases {
     /* The hidden keys, and all keys outside database 0, including those. */
     struct kv_database catalog, all;
     struct database_counts each;
+    /* The number of keys of each type that Redis keeps in a module, in all databases. */
+    uint64_t module_keys[KV_TYPES];
 };
 
 struct kv {
@@ -93,7 +95,7 @@ struct kv {
     struct kv_secondaries *secondaries;
 
     struct kv *unsettled; /* owned (kv_unacked_pops.c); NULL until it has had such a key */
-    struct kv_databases *databases; /* owned; NULL until a key of another one than 0 comes */
+    struct kv_databases *databases; /* owned; NULL until a key comes that it counts */
     uint64_t entries_bytes;         /* the part of stats.memory_bytes that entries take */
     struct kv_stats stats;
     uint64_t digests[KV_DIGESTS]; /* sums, by the top bits of the hash */

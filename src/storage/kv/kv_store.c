@@ -20,6 +20,7 @@
 #include "storage/kv/kv_internal.h"
 #include "storage/values/items_large_value.h"
 #include "storage/values/items_long_strings.h"
+#include "storage/values/value_ops.h"
 #include "storage/values/zset_lazy_range_delete.h"
 
 enum { DRAIN_BATCH = 64 }; /* entries taken from a detached table at a time */
@@ -639,6 +640,28 @@ static inline void stats_count_value(struct kv *kv, const struct kv_entry *entry
     }
 }
 
+/* Counts an entry's type in (`sign` 1) or out (-1).  Only damaged memory gives a type beyond
+ * the known ones. */
+static inline void stats_count_type(struct kv *kv, const struct kv_entry *entry, uint64_t sign)
+{
+    unsigned type = kv_flags_type(kv_entry_flags(entry));
+    if (UNLIKELY(type >= KV_FIRST_MODULE) && type < KV_TYPES) {
+        if (kv->databases == NULL) {
+            kv->databases = mem_zalloc(sizeof(*kv->databases));
+        }
+        kv->databases->module_keys[type] += sign;
+    }
+}
+
+uint64_t kv_module_types(const struct kv *kv)
+{
+    uint64_t types = 0;
+    for (unsigned type = 0; kv->databases != NULL && type < KV_TYPES; type++) {
+        types |= (uint64_t)(kv->databases->module_keys[type] != 0) << type;
+    }
+    return types;
+}
+
 static void stats_add(struct kv *kv, const struct kv_entry *entry)
 {
     kv->stats.keys += 1;
@@ -650,6 +673,7 @@ static void stats_add(struct kv *kv, const struct kv_entry *entry)
     uint64_t bytes = kv_entry_memory(entry);
     kv_count_entry(kv, bytes);
     stats_count_value(kv, entry, bytes, 1);
+    stats_count_type(kv, entry, 1);
     if (UNLIKELY(database_is_marked(kv_entry_key_slice(entry)))) {
         stats_count_marked(kv, entry, 1);
     }
@@ -667,6 +691,7 @@ static void stats_drop(struct kv *kv, const struct kv_entry *entry)
     uint64_t bytes = kv_entry_memory(entry);
     kv_count_entry(kv, -bytes);
     stats_count_value(kv, entry, bytes, (uint64_t)-1);
+    stats_count_type(kv, entry, (uint64_t)-1);
     if (UNLIKELY(database_is_marked(kv_entry_key_slice(entry)))) {
         stats_count_marked(kv, entry, -1);
     }

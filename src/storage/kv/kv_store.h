@@ -73,6 +73,8 @@ uint64_t kv_client_keys(const struct kv *kv);
 bool kv_has_keys_in(const struct kv *kv, const struct database_set *databases);
 /* Whether a database from DATABASES_MIN on has keys. */
 bool kv_has_high_databases(const struct kv *kv);
+/* Returns a bit for each enum kv_type that Redis keeps in a module, and that some key has. */
+uint64_t kv_module_types(const struct kv *kv);
 /* Whether it has the record of a standby (base/database_prefix.h), and that entry or NULL. */
 bool kv_is_standby(const struct kv *kv);
 const struct kv_entry *kv_standby_record(const struct kv *kv);

@@ -169,6 +169,13 @@ static void put_fixed(struct buffer *out, uint64_t number, size_t size)
     buffer_append(out, bytes, size);
 }
 
+bool bloom_header_is_of_valkey(struct slice header)
+{
+    struct wire in = wire_of(header);
+    (void)wire_bytes(&in, 8 + 4);
+    return (wire_fixed(&in, 4) & BLOOM_VALKEY) != 0;
+}
+
 void bloom_header_write(const struct bloom *bloom, struct buffer *out)
 {
     const struct bloom_rules *rules = bloom_rules(bloom);

@@ -73,6 +73,8 @@ bool bloom_defrag(struct items_large *large, struct mover *mover, uint64_t *offs
  * uninitialised. */
 void bloom_header_write(const struct bloom *bloom, struct buffer *out);
 [[nodiscard]] bool bloom_header_read(struct bloom *blank, struct slice header);
+/* Returns true if the header is that of a filter of Valkey's family, which Redis refuses. */
+bool bloom_header_is_of_valkey(struct slice header);
 
 /* ── items: both add the number of bits that they look at to *steps ──────────────────────────── */
 

@@ -33,7 +33,8 @@ import write     # noqa: E402
 
 SEED = int(os.environ.get("SEED", random.randrange(1 << 32) if os.environ.get("SOAK") else 1))
 DATABASES = ("--databases", "2048")
-OPTIONS = ("--partitions", "16", "--appendfsync", "no", "--request-timeout", "60000", *DATABASES)
+OPTIONS = ("--partitions", "16", "--appendfsync", "no", "--request-timeout", "60000", *DATABASES,
+           "--psync-modules", "no")
 REDELIVER = ("--redeliver", loads.REDELIVERED)
 # Each scene has a database of its own, above those of the loads.
 FIRST_SCENE = loads.DATABASES
@@ -49,7 +50,7 @@ EDGES = """
     CF.INSERT @tight ITEMS 1 2 3 4 5 6 7 8 9; TOPK.INCRBY @top2 a 5 b 0 c 100001 d 1
     TS.ADD @huge 1 1.7e308 DUPLICATE_POLICY SUM; TS.MADD @huge 1 1.7e308 @none 1 1 @huge 2 nan
     COPY @huge @huge2; COPY @ts4 @filtered; COPY @ts5 @retained; RENAME @avg @mean"""
-# The types that a replica gets without `psync-modules`.
+# The types that a replica gets with `psync-modules no`.
 CORE_TYPES = (b"string", b"list", b"set", b"hash", b"zset", b"stream")
 # In a process of its own, since tests/spec has another module named wire.
 READ_SCENES = """import glob, pickle, sys, table

@@ -169,6 +169,8 @@ class Standalone(Case):
         NODE.command("FLUSHALL")
 
     def test_filters_go_only_to_replicas_with_their_module(self) -> None:
+        NODE.command("CONFIG", "SET", "psync-modules", "no")
+        self.addCleanup(NODE.command, "CONFIG", "SET", "psync-modules", "refuse")
         send(NODE.port, lines("BF.ADD old a; PEXPIREAT old FAR; SET {old}plain 1; SET new 1"))
         replica = self.replica("redis-7.0", NODE.port)
         await_complete(NODE, replica)
@@ -179,22 +181,32 @@ class Standalone(Case):
         self.assertGreater(max(int(row["lost_module_data"]) for row in listed(NODE)), 2)
 
         NODE.command("CONFIG", "SET", "psync-modules", "yes")
-        self.addCleanup(NODE.command, "CONFIG", "SET", "psync-modules", "no")
-        for version, has_filters in ("", True), (" version 9.1.0", False):
-            with (Raw(NODE.port, replica.info("master_replid").encode(), 1,
-                      "listening-port 0" + version) as raw, wire.Client(NODE.port) as client):
-                self.assertEqual(raw.head[0], b"+FULLRESYNC")
-                copy = raw.file.read(int(raw.file.readline()[1:]))
-                self.assertEqual(b"\7\3old" + client.call("DUMP", "old")[1:-10] in copy,
-                                 has_filters)
-                send(NODE.port, [("BF.ADD", "old", version), ("SET", "end", "all-is-written")])
-                self.assertEqual(b"BF." in raw.until(b"all-is-written"), has_filters)
-            with Raw(NODE.port, raw.head[1], 1, "capa eof" + version) as again:
-                self.assertEqual(again.head[0], b"+CONTINUE")
+        with (Raw(NODE.port, replica.info("master_replid").encode(), 1, "listening-port 0") as raw,
+              wire.Client(NODE.port) as client):
+            self.assertEqual(raw.head[0], b"+FULLRESYNC")
+            copy = raw.file.read(int(raw.file.readline()[1:]))
+            self.assertIn(b"\7\3old" + client.call("DUMP", "old")[1:-10], copy)
+            send(NODE.port, [("BF.ADD", "old", "c"), ("SET", "end", "all-is-written")])
+            self.assertIn(b"BF.", raw.until(b"all-is-written"))
+        with Raw(NODE.port, raw.head[1], 1) as again:
+            self.assertEqual(again.head[0], b"+CONTINUE")
+
+    def test_a_replica_that_lacks_a_key_reports_a_broken_link(self) -> None:
+        node = self.enterContext(harness.Server("--partitions", "16"))
+        replica = self.replica("redis-7.0", node.port)
+        await_complete(node, replica)
+        send(node.port, lines("MULTI; SET half 1; JSON.SET cart $ 1; EXEC"))
+        await_true("it is refused", lambda: "psync-modules no" in replica.log(), pause_s=0.1)
+        self.assertEqual((replica.info("master_link_status"), replica.command("DBSIZE")),
+                         ("down", 0))
+        self.assertEqual(node.log().count("psync_refused"), 1)
+        node.command("DEL", "cart")
+        await_complete(node, replica)
+        self.assertEqual((replica.command("DBSIZE"), replica.command("GET", "half")), (1, b"1"))
 
     def test_a_json_path_with_an_escape_is_sent_and_counted(self) -> None:
         NODE.command("CONFIG", "SET", "psync-modules", "yes")
-        self.addCleanup(NODE.command, "CONFIG", "SET", "psync-modules", "no")
+        self.addCleanup(NODE.command, "CONFIG", "SET", "psync-modules", "refuse")
         send(NODE.port, [("JSON.SET", "k", "$", '{"\\n":1,"n":1,"s":"%s"}' % ("s" * 5000))])
         with Raw(NODE.port) as raw:
             raw.load()

@@ -114,7 +114,7 @@ class Twins(Case):
             self.call("SET", "mark", mark)
             harness.await_true(mark, lambda: replica.command("GET", "mark") == mark.encode())
         options = "--replicaof", "127.0.0.1", str(SERVER.port), "--propagation-error-behavior"
-        self.addCleanup(self.call, "CONFIG", "SET", "psync-modules", "no")
+        self.addCleanup(self.call, "CONFIG", "SET", "psync-modules", "refuse")
         for has_module in False, True:
             self.call("CONFIG", "SET", "psync-modules", "yes" if has_module else "no")
             self.client.pipeline([("FLUSHALL",), *before])

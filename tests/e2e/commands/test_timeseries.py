@@ -374,7 +374,7 @@ class BesideTheModule(Case):
             harness.await_true("the mark", lambda: self.real.call("GET", "mark") == mark)
             self.have_the_same_series()
         self.call("CONFIG", "SET", "psync-modules", "yes")
-        self.addCleanup(self.call, "CONFIG", "SET", "psync-modules", "no")
+        self.addCleanup(self.call, "CONFIG", "SET", "psync-modules", "refuse")
         self.client.pipeline([("TS.CREATE", f"k{n}", "LABELS", "n", n) for n in range(4)])
         self.writes(self.client, 0)
         self.real.call("CONFIG", "SET", "propagation-error-behavior", "panic")

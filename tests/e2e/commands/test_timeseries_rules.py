@@ -450,7 +450,7 @@ class BesideTheModule(Case):
     def test_a_redis_replica_follows(self) -> None:
         rng = random.Random(2)
         self.call("CONFIG", "SET", "psync-modules", "yes")
-        self.addCleanup(self.call, "CONFIG", "SET", "psync-modules", "no")
+        self.addCleanup(self.call, "CONFIG", "SET", "psync-modules", "refuse")
         self.client.pipeline(create("k", {name: (name, 100, 3) for name in ("sum", "max")}))
         self.write([self.client], rng, 30)
         self.real.call("REPLICAOF", "127.0.0.1", SERVER.port)
