@@ -62,7 +62,7 @@ BANNED: list[tuple[str, tuple[str, ...], set[str], str]] = [
 SEAM = {
     "src/partition/shard_propose.c": 3,
     "src/partition/shard_apply.c": 1,
-    "src/partition/shard.c": 3,
+    "src/partition/shard.c": 2,
     "src/partition/snapshot/snapshots.c": 1,
     "src/control/membership/admission.c": 1,
     "src/control/membership/upgrade.c": 1,

@@ -183,9 +183,7 @@ uint32_t shard_unfit_partition(const struct shard *shard, uint32_t scope,
                                const struct slice *argv, bool (*is_unfit)(const struct group *))
 {
     uint32_t effect = command_effect(command, argc, argv);
-    bool shows_all = (effect & COMMAND_WRITE) == 0 && shard->consensus->is_lone;
-    bool needs_all =
-        (effect & COMMAND_OTHER_KEYS) != 0 || ((effect & COMMAND_KEYSPACE) != 0 && !shows_all);
+    bool needs_all = (effect & (COMMAND_OTHER_KEYS | COMMAND_KEYSPACE)) != 0;
     for (uint32_t p = group_first(scope); needs_all && group_owns(scope, p); p++) {
         if (is_unfit(&shard->groups[p])) {
             return p;

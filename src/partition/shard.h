@@ -249,8 +249,7 @@ enum propose_result shard_propose_effects(struct shard *shard, struct replica *r
 void shard_await(struct shard *shard, struct replica *replica, struct pending *pending);
 
 /* The first partition that a request needs and that is unfit; UINT32_MAX: none.  scope: the one
- * partition that it is about, or its group.  On a lone node KEYS and the like need none: they show
- * what is there. */
+ * partition that it is about, or its group.  KEYS and the like need all of the scope. */
 uint32_t shard_unfit_partition(const struct shard *shard, uint32_t scope,
                                const struct command *command, uint32_t argc,
                                const struct slice *argv, bool (*is_unfit)(const struct group *));

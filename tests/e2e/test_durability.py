@@ -277,9 +277,17 @@ class Damage(DamageCase):
             self.assertEqual(client.call("SET", f"key:{min(good)}", f"value:{min(good)}"), b"OK")
             self.assertEqual(client.call("SMEMBERS", f"{{key:{min(good)}}}set"), [])
             # These commands name no key of the damaged partition, and are refused all the same.
-            for words in (("FLUSHALL",), ("FLUSHDB",), ("SWAPDB", 0, 1),
+            for words in (("FLUSHALL",), ("FLUSHDB",), ("SWAPDB", 0, 1), ("DBSIZE",), ("KEYS", "*"),
+                          ("RANDOMKEY",), ("SCAN", 0, "COUNT", 10000),
+                          ("EXEC", 1, "DBSIZE"), ("EVAL", "return redis.call('KEYS', '*')", 0),
                           ("SORT", f"{{key:{min(good)}}}set", "GET", "key:*")):
-                self.assertRegex(str(client.call(*words)), "^-CLUSTERDOWN")
+                self.assertRegex(str(client.call(*words)), "^-CLUSTERDOWN.*--recover salvage",
+                                 words)
+            self.assertRegex(str(client.call("TS.QUERYINDEX", "a=b")), "^-CLUSTERDOWN")
+        for greeting in ("rdb-only", 1), ("capa", "eof"):
+            with wire.Client(server.port) as client:
+                client.call("REPLCONF", *greeting)
+                self.assertRegex(str(client.call("SYNC")), "^-NOMASTERLINK.*--recover salvage")
         server.kill()
         # The damage is still known after a restart.
         server.start()

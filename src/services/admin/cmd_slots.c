@@ -350,7 +350,8 @@ static void walk_step(struct slot_walk *walk)
     walk->is_over = walk->left.count == 0;
 }
 
-static void walk_begin(struct slot_walk *walk, const struct command_ctx *ctx, uint32_t slot)
+/* Returns false, and replies with an error, if keys of the slot may be missing on this node. */
+static bool walk_begin(struct slot_walk *walk, const struct command_ctx *ctx, uint32_t slot)
 {
     walk->keyspace = ctx->host->keyspace;
     walk->left = keyspace_slot_partitions(walk->keyspace, slot);
@@ -360,6 +361,17 @@ static void walk_begin(struct slot_walk *walk, const struct command_ctx *ctx, ui
     walk->position = 0;
     walk->found_count = 0;
     walk->is_over = false;
+    const void *context = walk->keyspace->groups.context;
+    for (uint32_t i = 0; context != NULL && i < walk->left.count; i++) {
+        if (walk->keyspace->groups.is_unfit(context, walk->left.items[i])) {
+            reply_errorf(
+                ctx->reply,
+                "CLUSTERDOWN partition %u is damaged or in dispute on this node; see the log",
+                walk->left.items[i]);
+            return false;
+        }
+    }
+    return true;
 }
 
 void cluster_keyslot_command(struct command_ctx *ctx)
@@ -382,7 +394,9 @@ void cluster_countkeysinslot_command(struct command_ctx *ctx)
         reply_error(ctx->reply, "ERR Invalid slot");
         return;
     }
-    walk_begin(&walk, ctx, (uint32_t)slot);
+    if (!walk_begin(&walk, ctx, (uint32_t)slot)) {
+        return;
+    }
     while (!walk.is_over) {
         walk_step(&walk);
         count += walk.found_count;
@@ -410,7 +424,9 @@ void cluster_getkeysinslot_command(struct command_ctx *ctx)
     uint64_t count = 0;
     uint64_t capacity = 0;
     const struct conn_info *info = conn_info(ctx->conn);
-    walk_begin(&walk, ctx, (uint32_t)slot);
+    if (!walk_begin(&walk, ctx, (uint32_t)slot)) {
+        return;
+    }
     while (!walk.is_over && count < most && bytes <= REPLY_VALUES_BYTES_MAX) {
         walk_step(&walk);
         for (uint32_t i = 0; i < walk.found_count && count < most; i++) {

@@ -44,6 +44,9 @@ static bool has_one_replica(const struct shard *shard, uint32_t partition)
     return replica != NULL && raft_config(replica->raft, &at)->members_count == 1;
 }
 
+static const char rescue_advice[] =
+    ". To read what is left, copy the directory and start with --recover salvage";
+
 void leader_reply_unfit(const struct shard *shard, uint32_t partition, struct reply *reply)
 {
     if (shard->groups[partition].is_spoiled) {
@@ -51,8 +54,8 @@ void leader_reply_unfit(const struct shard *shard, uint32_t partition, struct re
     } else if (shard->groups[partition].is_damaged) {
         reply_errorf(reply,
                      "CLUSTERDOWN partition %u is damaged on disk and not served; see the log and "
-                     "minidb --check",
-                     partition);
+                     "minidb --check%s",
+                     partition, has_one_replica(shard, partition) ? rescue_advice : "");
     } else if (has_one_replica(shard, partition)) {
         reply_errorf(reply,
                      "CLUSTERDOWN partition %u is damaged in memory and has no other replica; "
