@@ -6,7 +6,9 @@
  *                     only reads, they run first and are replaced by their replies.  Otherwise they
  *                     follow its commit, so no call after a search may write.
  *   FT.DROPINDEX DD   The documents are listed and deleted in batches, and the index is dropped
- *                     last.  So after an error the command can be sent again.
+ *                     last.  So after an error the command can be sent again.  A key is deleted
+ *                     only at the version that was listed.  If some have changed, the documents are
+ *                     listed again, but only so often: a key that always changes is left.
  *   a drop, FT.ALTER  If the user's keys are limited, the index's prefixes are checked.
  *   FT.ALIAS*         That check covers the index that loses the alias and the one that gets it.
  *   FT._DUMP          It shows only the indexes that pass that check, with their aliases.
@@ -23,6 +25,7 @@
 #include "base/text.h"
 #include "base/wire_reader.h"
 #include "network/protocol/reply_check.h"
+#include "request/exec/forward/forward.h"
 #include "request/exec/query/queries.h"
 #include "request/front/search_index_sync.h"
 #include "search/local_indexes.h"
@@ -32,6 +35,20 @@
 #include "services/search/index_catalog.h"
 
 enum { BATCH_KEYS = 1024, BATCH_BYTES = 256 << 10, HELD_MS = 10 };
+/* The number of lists in vain after which a drop stops chasing documents that keep changing. */
+enum { VAIN_LISTS_MAX = 8 };
+
+/* The deletions of one list's documents.  Each is a request of its own, because a transaction would
+ * lock keys across groups, and would be refused on a full disk. */
+struct deletions {
+    struct answer_taker taker;
+    /* The number of answers that are awaited, plus one while a batch is being sent. */
+    uint32_t awaited;
+    /* The numbers of keys that were deleted, and of those that had changed or gone. */
+    uint32_t done, missed;
+    /* True if one of the answers will never come. */
+    bool is_dropped;
+};
 
 /* A request that runs in several steps because it needs searches.  While it waits for an answer it
  * is on no list, and the answer's callback owns it. */
@@ -72,8 +89,11 @@ struct search_task {
      * be deleted. */
     struct buffer list;
     struct wire keys;
-    /* For FT.DROPINDEX DD, true if the latest list of document keys to delete was the last one. */
-    bool is_listed;
+    /* True if the latest list has all documents that were left, and if it has their versions. */
+    bool is_listed, has_versions;
+    struct deletions deletions;
+    /* The number of lists in a row that had to be repeated because their keys had changed. */
+    uint32_t vain_lists;
     /* The id of the search index, or 0 while it is not known. */
     uint64_t id;
 };
@@ -296,12 +316,16 @@ static bool take_list(struct search_task *task)
     const char *end = task->list.data + task->list.size - strlen("\r\n");
     task->keys = wire_of(slice_make(first, (size_t)(end - first)));
     uint64_t id = wire_fixed(&task->keys, sizeof(id));
+    task->has_versions = wire_number(&task->keys) != 0;
     task->is_listed = task->keys.left.size < QUERY_KEYS_BYTES;
     task->id = task->id != 0 ? task->id : id;
     return task->id == id;
 }
 
-static void delete_batch(struct search_task *task)
+static const char malformed_list[] = "ERR another node has sent a malformed list of keys";
+
+/* Deletes the next documents whatever they are by now, as cluster versions before 0.9 have to. */
+static void unlink_batch(struct search_task *task)
 {
     struct words words;
     words_begin(&words, &task->dispatch->arena, "unlink");
@@ -311,10 +335,100 @@ static void delete_batch(struct search_task *task)
     struct request unlink = step_of(task, words.argc, words.argv);
     if (task->keys.has_failed ||
         command_check(unlink.command, unlink.argc, unlink.argv) != COMMAND_FITS) {
-        request_fail(task->dispatch, &unlink, "ERR another node has sent a malformed list of keys");
+        request_fail(task->dispatch, &unlink, malformed_list);
     } else {
         dispatch_run(task->dispatch, &unlink);
     }
+}
+
+/* Counts one answer, or the end of sending.  After the last one the task goes on. */
+static void deletions_settle(struct search_task *task)
+{
+    if (--task->deletions.awaited > 0) {
+        return;
+    }
+    if (task->deletions.is_dropped) {
+        on_answer(&task->taker, slice_make(NULL, 0));
+    } else {
+        task_list(task, /* is_held= */ false);
+    }
+}
+
+static void on_deleted(struct answer_taker *taker, struct slice resp)
+{
+    struct search_task *task = OWNER_OF(taker, struct search_task, deletions.taker);
+    if (resp.size == 0) {
+        task->deletions.is_dropped = true;
+    } else if (resp.data[0] != '-') {
+        *(slice_begins(resp, ":0") ? &task->deletions.missed : &task->deletions.done) += 1;
+    } else if (task->answer.size == 0) {
+        buffer_append_slice(&task->answer, resp);
+    }
+    deletions_settle(task);
+}
+
+/* Sends the deletion of the list's next document.  It has no connection, since it need keep no
+ * order with the others. */
+static void delete_next(struct search_task *task)
+{
+    struct dispatch *dispatch = task->dispatch;
+    const struct keyspace *keyspace = &dispatch->shard->keyspace;
+    char digits[TEXT_I64_BYTES_MAX];
+    struct slice key = wire_text(&task->keys);
+    const struct slice argv[] = { slice_from("delex"),
+                                  key,
+                                  slice_from("ifversion"),
+                                  { digits, text_from_u64(wire_number(&task->keys), digits) } };
+    struct request request = step_of(task, ARRAY_COUNT(argv), argv);
+    request.conn = NULL;
+    request.asker.taker = &task->deletions.taker;
+    task->deletions.awaited++;
+    if (task->keys.has_failed ||
+        command_check(request.command, request.argc, argv) != COMMAND_FITS) {
+        request_fail(dispatch, &request, malformed_list);
+        return;
+    }
+    request.scope = keyspace_partition(keyspace, key);
+    request.place = (struct key_place){ .partition = request.scope,
+                                        .hash = keyspace_hash(keyspace, key),
+                                        .is_known = true };
+    request_open(dispatch, &request, /* is_write= */ true);
+    if (dispatch->forward != NULL) {
+        forward_pass_on(dispatch, &request);
+    } else {
+        route_to_group(dispatch, &request);
+    }
+}
+
+static void delete_batch(struct search_task *task)
+{
+    size_t before = task->keys.left.size;
+    uint32_t sent = 0;
+    task->deletions.taker = (struct answer_taker){ .take = on_deleted, .conn = task->taker.conn };
+    task->deletions.awaited = 1;
+    do {
+        delete_next(task);
+    } while (task->keys.left.size > 0 && task->answer.size == 0 && ++sent < BATCH_KEYS &&
+             before - task->keys.left.size < BATCH_BYTES &&
+             request_may_begin(task->dispatch, task->request));
+    deletions_settle(task);
+}
+
+/* Decides after a list's deletions whether the documents are listed again.  Returns false if keys
+ * that keep changing fill whole lists, so that the documents behind them cannot be reached. */
+static bool review_deletions(struct search_task *task)
+{
+    struct deletions last = task->deletions;
+    task->deletions = (struct deletions){ 0 };
+    if (last.missed == 0 || (!task->is_listed && last.done > last.missed / 8)) {
+        task->vain_lists = last.done > 0 ? 0 : task->vain_lists;
+        return true;
+    }
+    if (++task->vain_lists >= VAIN_LISTS_MAX) {
+        return task->is_listed;
+    }
+    task->is_listed = false;
+    return true;
 }
 
 static void ask_for_id(struct search_task *task)
@@ -388,7 +502,12 @@ static void change_step(struct search_task *task)
     } else if (is_drop && request->origin_node != 0 && task->id == 0) {
         ask_for_id(task);
     } else if (task->keys.left.size > 0) {
-        delete_batch(task);
+        (task->has_versions ? delete_batch : unlink_batch)(task);
+    } else if (!review_deletions(task)) {
+        request_fail(task->dispatch, request,
+                     "TRYAGAIN the documents change faster than they can be deleted, so the index "
+                     "is kept; stop their writers");
+        task_free(task);
     } else if (!task->is_listed) {
         struct request list = step_of(task, request->argc, request->argv);
         queries_add(task->dispatch->front->queries, &list);

@@ -588,6 +588,68 @@ TEST(a_drop_deletes_the_documents_and_no_other_keys)
     several_free(&nodes);
 }
 
+/* Lets a drop list its documents, and then holds it before it deletes any. */
+static void begin_held_drop(struct several *nodes, struct machine *here)
+{
+    begin_saying(here, "FT.DROPINDEX i DD");
+    for (uint32_t i = 0; queries_on(here)->count == 0; i++) {
+        ASSERT(i < 10000);
+        turn(nodes->world);
+    }
+    front_pause(&here->minidb->dispatch, here->minidb->shard.timer_ms + 1000, false);
+    wait_ms(nodes, 100);
+}
+
+TEST(a_drop_spares_the_keys_that_have_ceased_to_be_documents)
+{
+    for (uint32_t i = 0; i < 2; i++) {
+        struct several nodes = warmed(26, 4, i == 0 ? "1" : "4");
+        CHECK(begins(say(nodes.leader, FILL("d", 30, "'n', i")), ":1"));
+        CHECK(begins(say(nodes.leader, "EXPIRE d5 1000"), ":1"));
+        CHECK(begins(say(nodes.leader, "HSET d6 other 1"), ":1"));
+        begin_held_drop(&nodes, nodes.outsider);
+        CHECK(begins(say(nodes.leader, "SET d1 archived"), "+OK"));
+        CHECK(begins(say(nodes.leader, "HSET d2 n unfit"), ":0"));
+        CHECK(begins(say(nodes.leader, "HSET d3 n 33"), ":0"));
+        CHECK(begins(say(nodes.leader, "RENAME d4 moved"), "+OK"));
+        CHECK(begins(heard(nodes.outsider, 2000), "+OK"));
+        CHECK(begins(say(nodes.leader, "EXISTS d1 d2"), ":2"));
+        CHECK(begins(say(nodes.leader, "DBSIZE"), ":2"));
+        several_free(&nodes);
+    }
+}
+
+TEST(a_drop_needs_no_versions_before_the_upgrade)
+{
+    struct several nodes =
+        several_with(28, 4, (const char *const[]){ "initial-cluster-version", "0.8", NULL });
+    CHECK(begins(say(nodes.leader, CREATE), "+OK"));
+    CHECK(begins(say(nodes.leader, FILL("d", 30, "'n', i")), ":1"));
+    CHECK(begins(say(nodes.outsider, "FT.DROPINDEX i DD"), "+OK"));
+    CHECK(begins(say(nodes.leader, "DBSIZE"), ":0"));
+    several_free(&nodes);
+}
+
+TEST(a_key_that_always_changes_does_not_hold_a_drop)
+{
+    struct several nodes = warmed(27, 4, "1");
+    CHECK(begins(say(nodes.leader, FILL("d", 30, "'n', i")), ":1"));
+    begin_saying(nodes.outsider, "FT.DROPINDEX i DD");
+    for (uint32_t i = 0; nodes.outsider->answer.size == 0; i++) {
+        ASSERT(i < 20000);
+        send_text(nodes.leader, "HINCRBY k n 1\r\n");
+        pass(nodes.leader, MS / 20, /* until_answer= */ false);
+        nodes.leader->answer.size = 0;
+        (void)sim_client_recv(nodes.leader->client, &nodes.leader->answer);
+        (void)sim_client_recv(nodes.outsider->client, &nodes.outsider->answer);
+    }
+    CHECK(begins(heard(nodes.outsider, 100), "+OK"));
+    /* The key was never deleted, and all other documents were. */
+    CHECK(begins(say(nodes.outsider, "HGET k t"), "$3\r\nold"));
+    CHECK(begins(say(nodes.outsider, "DBSIZE"), ":1"));
+    several_free(&nodes);
+}
+
 TEST(searches_at_the_end_of_a_transaction_see_its_writes)
 {
     struct scene scene = scene_of_groups(25, "8", "lease");

@@ -149,7 +149,7 @@ static bool write_keys(struct query_part *part, const struct index_partitions *u
         return false;
     }
     for (struct index_hit hit; part->answer.size < QUERY_KEYS_BYTES && index_run_next(run, &hit);) {
-        buffer_append_sized(&part->answer, hit.key);
+        list_indexed_document(part, hit.partition, hit.key, hit.version);
     }
     index_run_end(run);
     unbuilt_list(part, unbuilt);

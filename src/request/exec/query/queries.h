@@ -57,7 +57,8 @@ static inline bool queries_are_for(const struct command *command)
  * Until then the request counts in conn_order.queries.
  *
  * For a command that changes an index, it only checks the user's rights.  The answer is then an
- * error, or a string with the index's u64 id and the keys to delete, each after its size. */
+ * error, or a string with the index's u64 id, a varint, and the keys to delete, each after its
+ * size.  If that varint is 1, each key is followed by the version at which it was a document. */
 void queries_add(struct queries *queries, const struct request *request);
 /* The size limit for one list of the keys to delete with an index.  A list that reaches this size
  * may be incomplete. */

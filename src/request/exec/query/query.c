@@ -243,6 +243,7 @@ static void merge_keys(const struct query *query, struct reply *reply)
     struct buffer keys = { 0 };
     store_u64(buffer_reserve(&keys, sizeof(uint64_t)), query->index->id);
     keys.size = sizeof(uint64_t);
+    buffer_append_varint(&keys, feature_is_on(query->version, FEATURE_DOCUMENT_VERSIONS));
     for (const struct subquery *at = query->scatter.subqueries; at != NULL; at = at->next) {
         buffer_append_slice(&keys, buffer_slice(&at->answer));
     }

@@ -136,6 +136,10 @@ struct index_partitions unbuilt_others(const struct query_part *part,
  * answer, does not. */
 uint64_t unbuilt_count(struct query_part *part, const struct index_partitions *unbuilt);
 void unbuilt_list(struct query_part *part, const struct index_partitions *unbuilt);
+/* Appends a key that the index has found to the same list.  It was a document at `version`.  If it
+ * has changed since, it is listed only if it still is one. */
+void list_indexed_document(struct query_part *part, uint32_t partition, struct slice key,
+                           uint64_t version);
 
 /* ── series_subquery.c and series_coordinator.c ──────────────────────────────────────────────── */
 

@@ -112,6 +112,33 @@ static void await_value(struct walk *walk, struct slice key, struct wire behind)
     }
 }
 
+/* Appends the key to the answer if it is a document, with its version as clients see it.  It need
+ * not be examined if it still has the version `known`, which is 0 if there is none. */
+static void list_document(const struct walk *walk, struct slice key, uint64_t known)
+{
+    struct query_part *part = walk->part;
+    const struct kv *kv = keys_of(walk);
+    const struct kv_entry *head = kv_find_head(kv, key, kv_hash(kv, key), part->barrier.now_ms);
+    if (head == NULL) {
+        return;
+    }
+    /* The job may pause while it examines the value, so the version is read first. */
+    uint64_t version = kv_entry_version(head);
+    uint64_t offset = kv_import_record(kv).version_offset;
+    if ((known != 0 && version == known) || is_document(walk, key, /* must_fit= */ true)) {
+        buffer_append_sized(&part->answer, key);
+        if (feature_is_on(part->call->version, FEATURE_DOCUMENT_VERSIONS)) {
+            buffer_append_varint(&part->answer, offset + version);
+        }
+    }
+}
+
+void list_indexed_document(struct query_part *part, uint32_t partition, struct slice key,
+                           uint64_t version)
+{
+    list_document(&(struct walk){ part, .partition = partition }, key, version);
+}
+
 void unbuilt_list(struct query_part *part, const struct index_partitions *unbuilt)
 {
     struct walk walk = { part, .partition = UINT32_MAX };
@@ -119,9 +146,7 @@ void unbuilt_list(struct query_part *part, const struct index_partitions *unbuil
         for (struct wire keys = wire_of(buffer_slice(&walk.keys)); keys.left.size > 0;) {
             struct slice key = wire_text(&keys);
             await_value(&walk, key, keys);
-            if (is_document(&walk, key, /* must_fit= */ true)) {
-                buffer_append_sized(&part->answer, key);
-            }
+            list_document(&walk, key, /* known= */ 0);
         }
     }
     buffer_free(&walk.keys);
