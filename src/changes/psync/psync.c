@@ -89,6 +89,8 @@ struct session {
     bool has_named_loss, has_named_module;
     /* True if the session has ended because its copy would lack keys. */
     bool is_refused;
+    /* True if a check has found no key that the replica cannot hold. */
+    bool is_checked;
     enum rdb_filter filter;
     /* The reason why the session ends, or NULL.  The string is static, or belongs to the cursor
      * or the check. */
@@ -260,6 +262,15 @@ static struct losses *losses_of(const struct session *session)
     return &session->psync->losses[session->dialect->modules];
 }
 
+/* Begins a check, if the cluster's version allows that. */
+static void open_check(struct session *session)
+{
+    const struct keyspace *keyspace = &session->psync->changes->shard->keyspace;
+    if (feature_is_on(keyspace->cluster_version, FEATURE_MODULE_TYPES)) {
+        session->check = copy_check_open(keyspace, &session->gap);
+    }
+}
+
 static enum gap_result await_check(struct session *session, struct buffer *out)
 {
     const struct copy_check *check = session->check;
@@ -276,6 +287,7 @@ static enum gap_result await_check(struct session *session, struct buffer *out)
     if (must_be_whole(session) && check->error[0] != '\0') {
         return fail(session, check->error, out);
     }
+    session->is_checked = must_be_whole(session);
     copy_check_close(session->check);
     session->check = NULL;
     return GAP_MORE;
@@ -520,6 +532,10 @@ static enum gap_result send_commits(struct session *session, struct buffer *out)
 
 static enum gap_result advance(struct session *session, struct buffer *out)
 {
+    /* The cluster's version or psync-modules may have changed since the session began. */
+    if (session->check == NULL && !session->is_checked && must_be_whole(session)) {
+        open_check(session);
+    }
     if (session->check != NULL) {
         return await_check(session, out);
     }
@@ -684,10 +700,9 @@ struct gap *psync_open(struct psync *psync, const struct conn *conn, const struc
     choose_dialect(session, handshake);
     choose_address(session, conn_state(conn));
     begin(session, id, next);
-    if (session->filter == RDB_FILTER_ALL &&
-        (session->state == PREPARING || must_be_whole(session)) &&
-        feature_is_on(shard->keyspace.cluster_version, FEATURE_MODULE_TYPES)) {
-        session->check = copy_check_open(&shard->keyspace, &session->gap);
+    if (must_be_whole(session) ||
+        (session->filter == RDB_FILTER_ALL && session->state == PREPARING)) {
+        open_check(session);
     }
     return &session->gap;
 }

@@ -101,6 +101,27 @@ TEST(a_filter_of_valkeys_family_ends_a_stream_or_a_copy_for_redis)
     several_free(&nodes);
 }
 
+TEST(the_upgrade_ends_the_link_of_a_replica_that_lacks_keys)
+{
+    struct several nodes =
+        several_with(5, 3, (const char *const[]){ "initial-cluster-version", "0.8", NULL });
+    sim_world_options(nodes.world)->segment_bytes_max = UINT32_MAX;
+    struct machine *here = nodes.first;
+    char id[41] = "";
+    CHECK(begins(say(nodes.leader, "JSON.SET j $ 1"), "+OK"));
+    set_modules(here, "CONFIG SET psync-modules no");
+    CHECK_EQ(sscanf(psync(here, REDIS, "?"), "+FULLRESYNC %40s", id), 1);
+    set_modules(here, "CONFIG SET psync-modules refuse");
+    CHECK(begins(psync(here, REDIS, id), "+CONTINUE"));
+    CHECK(begins(say(nodes.leader, "SET k before"), "+OK"));
+    CHECK(has_heard(here, "before"));
+    CHECK(say(nodes.leader, "CLUSTER UPGRADE")[0] != '-');
+    wait_ms(&nodes, 2000);
+    CHECK(begins(say(nodes.leader, "SET k after"), "+OK"));
+    CHECK(!has_heard(here, "after"));
+    several_free(&nodes);
+}
+
 TEST(before_the_upgrade_a_copy_is_given_up_at_the_first_such_key)
 {
     struct several nodes =
