@@ -6,6 +6,7 @@
 #include "base/compare.h"
 #include "base/database_prefix.h"
 #include "base/mem.h"
+#include "base/text.h"
 #include "types/timeseries/series_command_helpers.h"
 #include "types/timeseries/series_scan.h"
 
@@ -97,12 +98,16 @@ static bool label_find(struct slice labels, struct slice name, struct slice *out
     return false;
 }
 
+static bool needs_labels(const struct label_query *query)
+{
+    return query->shows_all_labels || query->selected.count > 0 || query->is_grouped;
+}
+
 const char *label_result_add(const struct label_query *query, struct slice key,
                              const struct series *series, struct label_budget budget,
                              struct buffer *out)
 {
-    bool needs_labels = query->shows_all_labels || query->selected.count > 0 || query->is_grouped;
-    struct slice labels = needs_labels ? series_labels(series) : slice_from(""), value;
+    struct slice labels = needs_labels(query) ? series_labels(series) : slice_from(""), value;
     const char *error = NULL;
     buffer_append_sized(out, key);
     buffer_append_sized(out, labels);
@@ -114,6 +119,51 @@ const char *label_result_add(const struct label_query *query, struct slice key,
     store_u32(out->data + begin - sizeof(uint32_t), (uint32_t)(out->size - begin));
     (void)pace_spend(budget.pace, SERIES_COST + key.size + labels.size);
     return error == NULL && out->size > budget.bytes_max ? label_result_too_large : error;
+}
+
+/* Returns the least that a row takes in a reply, in any protocol. */
+static size_t shown_size(const struct series_row *row, uint32_t columns)
+{
+    char time[TEXT_I64_BYTES_MAX], digits[TEXT_DOUBLE_DIGITS_MAX];
+    size_t size = strlen("*2\r\n:\r\n") + text_from_u64(row->time, time);
+    for (uint32_t i = 0; i < columns; i++) {
+        double value = fabs(row->values[i]);
+        int point = 0;
+        int count = isfinite(value) && value > 0 ? text_shortest_digits(value, digits, &point) : 1;
+        size += strlen("+\r\n") + (size_t)count + (count > 1 && point < count);
+    }
+    return size;
+}
+
+const char *label_result_measure(const struct label_query *query, struct slice key,
+                                 const struct series *series, struct label_budget budget,
+                                 struct label_sizes *sizes)
+{
+    uint32_t columns = series_query_columns(&query->range);
+    struct slice labels = series_labels(series), value;
+    struct series_scan scan;
+    struct series_row row;
+    uint64_t paid = 0;
+    sizes->partial_bytes += key.size + (needs_labels(query) ? labels.size : 0);
+    if (query->is_grouped && !label_find(labels, query->group_label, &value)) {
+        return NULL;
+    }
+    series_scan_begin(&scan, series, &query->range);
+    for (enum series_step step; (step = series_scan_next(&scan, &row)) != SERIES_END;) {
+        if (step == SERIES_TOO_SPARSE) {
+            return SERIES_TOO_SPARSE_ERROR;
+        }
+        if (step == SERIES_ROW) {
+            sizes->partial_bytes += row_size(query);
+            sizes->reply_bytes += query->is_grouped ? 0 : shown_size(&row, columns);
+        }
+        if (max_u64(sizes->partial_bytes, sizes->reply_bytes) > budget.bytes_max ||
+            !pace_spend(budget.pace, (size_t)columns * NUMBER_COST + 2 * (scan.work - paid))) {
+            return label_result_too_large;
+        }
+        paid = scan.work;
+    }
+    return NULL;
 }
 
 /* ── ordering ────────────────────────────────────────────────────────────────────────────────── */
@@ -129,6 +179,8 @@ struct merge {
     const struct label_query *query;
     struct label_budget budget;
     struct reply *reply;
+    /* If the reply is only measured, its bytes are dropped and counted here.  Otherwise NULL. */
+    size_t *dropped_bytes;
 };
 
 typedef bool precedes_fn(const struct found *a, const struct found *b);
@@ -191,8 +243,12 @@ static bool is_newer(const struct found *a, const struct found *b)
 /* Reports work.  Returns false if the reply has become too large, or the merge is cancelled. */
 static bool may_go_on(const struct merge *merge, size_t cost)
 {
-    return pace_spend(merge->budget.pace, cost) &&
-           reply_size(merge->reply) <= merge->budget.bytes_max;
+    size_t size = reply_size(merge->reply);
+    if (merge->dropped_bytes != NULL) {
+        size = *merge->dropped_bytes += size;
+        merge->reply->out->size = merge->reply->start;
+    }
+    return pace_spend(merge->budget.pace, cost) && size <= merge->budget.bytes_max;
 }
 
 static bool is_equal_nocase(struct slice a, struct slice b)
@@ -441,6 +497,18 @@ static bool reply_all(const struct merge *merge, struct found *const *all, size_
     return true;
 }
 
+/* Returns false if the reply would be too large, which it finds out without holding that reply. */
+static bool reply_fits(const struct merge *merge, struct found *const *all, size_t count)
+{
+    CLEANUP(buffer_free) struct buffer scratch = { 0 };
+    size_t dropped_bytes = 0;
+    struct reply reply = *merge->reply;
+    reply.out = &scratch;
+    reply.start = 0;
+    return reply_all(&(struct merge){ merge->query, merge->budget, &reply, &dropped_bytes }, all,
+                     count);
+}
+
 /* Appends a struct found for each series of the partial result that the reply is to show.
  * TS.QUERYINDEX leaves out the keys that its user may not read, as KEYS does. */
 static const char *partial_read(const struct merge *merge, struct slice partial,
@@ -475,13 +543,15 @@ const char *label_result_reply(const struct label_query *query, const struct sli
                                uint32_t count, struct label_reader reader,
                                struct label_budget budget, struct reply *reply)
 {
-    const struct merge merge = { query, budget, reply };
+    const struct merge merge = { query, budget, reply, /* dropped_bytes= */ NULL };
+    size_t partial_bytes = 0;
     CLEANUP(buffer_free) struct buffer found = { 0 };
     for (uint32_t i = 0; i < count; i++) {
         const char *error = partial_read(&merge, partials[i], reader, &found);
         if (error != NULL) {
             return error;
         }
+        partial_bytes += partials[i].size;
     }
     size_t total = found.size / sizeof(struct found);
     struct found **all = mem_alloc((total + 1) * sizeof(struct found *));
@@ -489,7 +559,9 @@ const char *label_result_reply(const struct label_query *query, const struct sli
         all[i] = (struct found *)(void *)found.data + i;
     }
     sort_by_name(all, total, budget.pace);
-    bool is_whole = reply_all(&merge, all, total);
+    /* A row takes less than four times as much in a reply, which may have it in two shapes. */
+    bool is_short = partial_bytes <= budget.bytes_max / (reply->is_kept ? 8 : 4);
+    bool is_whole = (is_short || reply_fits(&merge, all, total)) && reply_all(&merge, all, total);
     mem_free(all);
     return is_whole ? NULL : label_result_too_large;
 }

@@ -9,7 +9,7 @@
  *   u32     the size of its rows
  *   rows    in the order of the reply: a u64 time, and a double for each column
  *
- * Both functions pause as the pace says, and return NULL or the error for the client.
+ * The functions pause as the pace says, and return NULL or the error for the client.
  */
 #pragma once
 
@@ -29,6 +29,16 @@ extern const char label_result_too_large[];
 const char *label_result_add(const struct label_query *query, struct slice key,
                              const struct series *series, struct label_budget budget,
                              struct buffer *out);
+
+/* The least that some series take in a partial result, and in the reply. */
+struct label_sizes {
+    size_t partial_bytes, reply_bytes;
+};
+
+/* Adds to `sizes` what label_result_add would append for a query of ranges, and keeps no rows. */
+const char *label_result_measure(const struct label_query *query, struct slice key,
+                                 const struct series *series, struct label_budget budget,
+                                 struct label_sizes *sizes);
 
 struct label_reader {
     bool (*may_read)(void *context, struct slice key);

@@ -40,6 +40,11 @@ def setUpModule() -> None:
     unittest.enterModuleContext(SERVER)
 
 
+def peak_kb(server: harness.Server) -> int:
+    with open(f"/proc/{server.process.pid}/status") as status:
+        return int(status.read().split("VmHWM:")[1].split()[0])
+
+
 def flat(pairs: Any) -> list[Any]:
     return [word for pair in pairs for word in pair]
 
@@ -315,15 +320,11 @@ class OneNode(Case):
         call = self.enterContext(wire.Client(server.port)).call
         for n in range(80):
             call("TS.CREATE", f"{n:60000}", "LABELS", "a", "x")
-
-        def peak_kb() -> int:
-            with open(f"/proc/{server.process.pid}/status") as status:
-                return int(status.read().split("VmHWM:")[1].split()[0])
-        before = peak_kb()
+        before = peak_kb(server)
         self.assertIn("the result is too large", str(call(
             "TS.MRANGE", "-", "+", "SELECTED_LABELS", *["__source__"] * 50, "FILTER", "a=x",
             "GROUPBY", "a", "REDUCE", "sum")))
-        self.assertLess(peak_kb() - before, 150000)     # all fifty would take 240 MB
+        self.assertLess(peak_kb(server) - before, 150000)     # all fifty would take 240 MB
 
     def test_a_result_is_bounded(self) -> None:
         server = self.enterContext(harness.Server(*OPTIONS, "--maxmemory-clients", "16mb"))
@@ -336,6 +337,28 @@ class OneNode(Case):
             self.assertIn("the result is too large", str(call(
                 "TS.MRANGE", 0, last, "AGGREGATION", "avg", 1, "EMPTY", "FILTER", "a=x")))
         self.assertEqual(len(call("TS.MRANGE", "-", "+", "FILTER", "a=x")), 2)
+        measured = call("TS.MRANGE", 1, 70000, "AGGREGATION", "sum", 1, "EMPTY", "FILTER", "a=x")
+        self.assertEqual([rows[-1] for _, _, rows in measured], [[70000, b"0"]] * 2)
+
+    def test_ranges_are_measured_before_they_take_memory(self) -> None:
+        """A row takes 16 bytes at its node, and 28 in the reply, which may have 256 MiB."""
+        server = self.enterContext(harness.Server(*OPTIONS, "--maxmemory-clients", "0"))
+        client, first = self.enterContext(wire.Client(server.port)), 10 ** 12
+        for key in "abcde":
+            client.call("TS.CREATE", key, "LABELS", "a", "x", "name", key)
+            client.call("TS.MADD", key, first, 1.125, key, first + 4000000, 2)
+
+        def query(rows: int, *words: str) -> tuple[Any, ...]:
+            return ("TS.MRANGE", "-", "+", "COUNT", rows, "AGGREGATION", "last", 1, "EMPTY",
+                    "FILTER", *words)
+        before = peak_kb(server)
+        for words in query(3000000, "a=x"), query(4000000, *"a=x GROUPBY a REDUCE sum".split()):
+            self.assertIn("the result is too large", str(client.call(*words)))
+        self.assertLess(peak_kb(server) - before, 40000)
+        client.send(wire.encode(*query(600000, "name=a")))
+        wanted = b"*1\r\n*3\r\n$1\r\na\r\n*0\r\n*600000\r\n" + b"".join(
+            b"*2\r\n:%d\r\n+1.125\r\n" % (first + at) for at in range(600000))
+        self.assertTrue(client.file.read(len(wanted)) == wanted)
 
     def test_a_restart_with_values_on_disk(self) -> None:
         server = self.enterContext(harness.Server(*OPTIONS, "--max-data", "1gb"))

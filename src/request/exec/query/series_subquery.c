@@ -10,6 +10,7 @@
  */
 #include "request/exec/query/query_internal.h"
 
+#include "base/compare.h"
 #include "base/memory_checksum.h"
 #include "partition/memory/evict.h"
 #include "storage/kv/kv_entry.h"
@@ -23,6 +24,8 @@
 enum { OVERDRAFT_SHARE = 8 };
 /* The cost of looking up a key or a rule, in the units of pace_spend. */
 enum { LOOKUP_COST = 128 };
+/* A longer answer is measured before it is held. */
+enum { UNMEASURED_BYTES_MAX = 8 << 20 };
 
 struct series_job {
     struct query_part *part;
@@ -33,6 +36,10 @@ struct series_job {
     const char *error;
     /* The samples of the round OPEN_BUCKETS, by the keys of their compactions. */
     struct tree open_buckets;
+    /* The most that the answer may take in this pass over the partitions. */
+    size_t bytes_max;
+    /* If this is not NULL, the pass only measures the answer. */
+    struct label_sizes *sizes;
 };
 
 static bool goes_on(const struct series_job *job)
@@ -166,7 +173,9 @@ static const char *answer_rows(struct series_job *job, struct slice key,
     if (range->has_open_bucket) {
         memcpy(&range->open_bucket, row.value.data, sizeof(range->open_bucket));
     }
-    return label_result_add(&job->query, key, series, budget, &job->part->answer);
+    return job->sizes != NULL
+               ? label_result_measure(&job->query, key, series, budget, job->sizes)
+               : label_result_add(&job->query, key, series, budget, &job->part->answer);
 }
 
 /* The job may have paused since the key was found, so its series is checked again. */
@@ -174,7 +183,7 @@ static void answer_key(struct series_job *job, struct slice key)
 {
     struct query_part *part = job->part;
     const struct kv *kv = job->keyspace->partitions[job->partition];
-    struct label_budget budget = { &part->job.pace, part->job.budget.bytes_max };
+    struct label_budget budget = { &part->job.pace, job->bytes_max };
     bool needs_value = job->query.kind != LABEL_QUERY_NAMES;
     const struct kv_entry *entry =
         (needs_value ? kv_find : kv_find_head)(kv, key, kv_hash(kv, key), part->barrier.now_ms);
@@ -224,6 +233,33 @@ static void answer_partition(struct series_job *job, struct buffer *found)
     }
 }
 
+/* Makes one pass over the part's partitions, in the place of any earlier one. */
+static void answer_all(struct series_job *job, size_t bytes_max, struct label_sizes *sizes)
+{
+    CLEANUP(buffer_free) struct buffer found = { 0 };
+    buffer_free(&job->part->answer);
+    job->bytes_max = bytes_max;
+    job->sizes = sizes;
+    for (job->partition = 0; job->partition < job->keyspace->count && goes_on(job);
+         job->partition++) {
+        if (index_partitions_has(&job->part->call->partitions, job->partition)) {
+            answer_partition(job, &found);
+        }
+    }
+}
+
+/* Ranges that are going to be refused as too large must not take their memory first. */
+static void answer_ranges(struct series_job *job)
+{
+    size_t bytes_max = job->part->job.budget.bytes_max;
+    answer_all(job, min_u64(bytes_max, UNMEASURED_BYTES_MAX), /* sizes= */ NULL);
+    if (job->error == label_result_too_large && bytes_max > UNMEASURED_BYTES_MAX) {
+        job->error = NULL;
+        answer_all(job, bytes_max, &(struct label_sizes){ 0 });
+        answer_all(job, bytes_max, /* sizes= */ NULL);
+    }
+}
+
 /* Returns true if one of the part's partitions has got other contents since keyspace.replacements
  * had this value.  The job may then have seen it empty. */
 static bool was_replaced(const struct query_part *part, uint64_t since)
@@ -244,7 +280,6 @@ void series_part_run(struct query_job *running)
     struct queries *queries = part->queries;
     struct keyspace *keyspace = &queries->shard->keyspace;
     uint64_t replacements = keyspace->replacements;
-    CLEANUP(buffer_free) struct buffer found = { 0 };
     current_request_check_faults(&queries->shard->current, call->argc, call->argv);
     if (queries->labels == NULL) {
         queries->labels = label_index_new(keyspace);
@@ -260,11 +295,10 @@ void series_part_run(struct query_job *running)
     struct tree_heap heap = { .memory_bytes = &heap_bytes };
     job.open_buckets.kind = TREE_SORTED;
     links_read(&job, &heap);
-    for (job.partition = 0; job.partition < keyspace->count && goes_on(&job); job.partition++) {
-        if (call->kind != ROUND_OPEN_BUCKETS &&
-            index_partitions_has(&call->partitions, job.partition)) {
-            answer_partition(&job, &found);
-        }
+    if (call->kind == ROUND_SERIES && job.query.kind == LABEL_QUERY_RANGES) {
+        answer_ranges(&job);
+    } else if (call->kind != ROUND_OPEN_BUCKETS) {
+        answer_all(&job, part->job.budget.bytes_max, /* sizes= */ NULL);
     }
     tree_free(&heap, &job.open_buckets);
     (void)tree_reclaim(&heap, UINT32_MAX);
