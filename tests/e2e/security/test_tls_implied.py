@@ -151,6 +151,19 @@ class NewCluster(Case):
                     link.sendall(b'{"success":false,"error":"no JSON","code":"HELLO"}\n')
             await_line(nodes[1], "allow plain links with tls-cluster optional or no")
 
+    def test_a_certificate_replaces_the_password_only_with_tls_cluster(self):
+        with self.closed(1, spare=2) as nodes, nodes[0].connect() as first:
+            self.assertEqual(first.command("CONFIG", "SET", "requirepass", "right"), "OK")
+            nodes[1].start(wait=False)
+            await_line(nodes[1], "password of `default`")
+            nodes[2].options += ["--requirepass", "right"]
+            nodes[2].start(wait=False)
+            await_line(nodes[2], "event=joined")
+            self.assertNotIn("event=joined", nodes[1].log())
+            cluster.await_true("both trust certificates", lambda: str(first.command(
+                "CONFIG", "SET", "tls-cluster", "yes", "ON", "ALL")).count("OK") == 2)
+            await_line(nodes[1], "event=joined")
+
     def test_unfit_nodes_start_and_say_why_they_stay_apart(self):
         nodes = self.closed(1, spare=1)
         self.close_port(nodes[0], self.ours.for_node()[:4])
