@@ -116,6 +116,7 @@ void cluster_hello(const struct cluster *cluster, struct peer_hello *out)
         .version_max = VERSION_NEWEST,
         .is_machine_full = cluster->upgrade.is_machine_full,
         .evicts = cluster->evicts,
+        .is_standalone = !cluster->meta.is_clustered,
         .tls = cluster->tls.state,
     };
     memcpy(out->tls_trouble, cluster->tls.trouble, sizeof(out->tls_trouble));

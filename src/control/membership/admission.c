@@ -228,7 +228,7 @@ static void sealed_take(struct cluster *cluster, struct join_ask *ask, struct sl
         key_give(cluster, ask, slice_from(""));
     } else if ((text.data[0] & JOIN_WANTS_ONLY_KEY) != 0) {
         later(cluster, ask, "the node is alone, and has no key");
-    } else if ((text.data[0] & JOIN_HAS_REQUIREPASS) != 0 && acl_is_open(cluster->acl)) {
+    } else if ((text.data[0] & JOIN_HAS_PASSWORD) != 0 && acl_is_open(cluster->acl)) {
         /* It would take the cluster's users, and serve clients without its password. */
         refuse(cluster, ask, JOIN_NO_PASSWORD_TEXT);
     } else {

@@ -39,7 +39,7 @@ enum {
 enum { JOIN_REASON_BYTES = 384 };
 
 /* The flags of a sealed request. */
-enum { JOIN_HAS_REQUIREPASS = 1, JOIN_WANTS_ONLY_KEY = 2 };
+enum { JOIN_HAS_PASSWORD = 1, JOIN_WANTS_ONLY_KEY = 2 };
 
 #define JOIN_MALFORMED_TEXT "malformed join request; check the versions of both nodes"
 #define JOIN_NO_PASSWORD_TEXT                                                                      \

@@ -15,6 +15,7 @@
 #include "io/log.h"
 #include "meta/user_list.h"
 #include "network/peer/peers.h"
+#include "services/acl/acl.h"
 
 #include <stdio.h>
 
@@ -296,8 +297,9 @@ static void sealed_ask_send(struct cluster *cluster)
 {
     CLEANUP(buffer_free) struct buffer text = { 0 };
     CLEANUP(buffer_free) struct buffer body = { 0 };
-    bool has_password = cluster->config->requirepass[0] != '\0';
-    buffer_append_byte(&text, (char)((has_password ? JOIN_HAS_REQUIREPASS : 0) |
+    bool has_password = cluster->config->requirepass[0] != '\0' ||
+                        (!cluster->meta.is_clustered && !acl_is_open(cluster->acl));
+    buffer_append_byte(&text, (char)((has_password ? JOIN_HAS_PASSWORD : 0) |
                                      (wants_only_key(cluster) ? JOIN_WANTS_ONLY_KEY : 0)));
     ask_encode(cluster, /* password= */ "", &text);
     join_seal(&cluster->joiner->session, JOIN_SEALS_ASK, buffer_slice(&text), &body);

@@ -62,8 +62,13 @@ void peers_note_key_holder(struct peers *peers, uint64_t number)
 
 const char *link_key_refusal(const struct peer_link *link, const char **out_text)
 {
-    if (is_outranked(link->peers, &link->hello)) {
-        peers_note_key_holder(link->peers, link->hello.number);
+    struct peers *peers = link->peers;
+    /* Nothing in the greeting is proved, so a node that has a shared key asks only its members. */
+    bool may_hold_key = link->hello.key_rank <= PEER_KEY_ORIGINAL &&
+                        (!peer_key_is_shared(peers->key_rank) ||
+                         peers_member_find(peers, link->hello.number) != NULL);
+    if (may_hold_key && is_outranked(peers, &link->hello)) {
+        peers_note_key_holder(peers, link->hello.number);
         *out_text = "the accepting node lacks the cluster's key, and asks for it";
         return "NOKEY";
     }

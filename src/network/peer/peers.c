@@ -254,7 +254,8 @@ void peers_set_members(struct peers *peers, const struct peer_member *members, u
 
 bool peers_knows_later(const struct peers *peers, const struct peer_hello *hello)
 {
-    return hello->epoch > peers->options.self.epoch && hello->host[0] != '\0' &&
+    const struct peer_hello *self = &peers->options.self;
+    return !self->is_standalone && hello->epoch > self->epoch && hello->host[0] != '\0' &&
            hello->cluster_port != 0;
 }
 

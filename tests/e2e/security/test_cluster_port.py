@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """The cluster port is as closed as the clients' port: who may join, and what links prove."""
 
+import hashlib
 import os
 import socket
 import sys
@@ -90,6 +91,32 @@ class Joining(harness.TestCase):
                 node.start(wait=node.number < 3)
             cluster.await_true("it is refused",
                                lambda: log_has(nodes[2], "join_waits", "wrong password"))
+
+    def test_a_node_that_a_file_closes_joins_no_open_cluster(self):
+        with Closed(2) as nodes:
+            nodes[0].start()
+            digest = hashlib.sha256(b"right").hexdigest()
+            users = nodes.file("users", f"user default on #{digest} {ALL}\n")
+            nodes[1].options = ["--aclfile", users]
+            nodes[1].start(wait=False)
+            cluster.await_true("it is refused",
+                               lambda: log_has(nodes[1], "join_waits", "the cluster has none"))
+
+    def test_a_standalone_node_takes_no_stranger_for_a_member(self):
+        with Closed(1, "--requirepass", "right") as nodes:
+            nodes[0].start()
+            hello = {**hello_of(nodes[0]), "node": "other", "number": 7, "epoch": 99}
+            with Stranger(nodes[0], {**hello, "channel": "raft"}) as stranger:
+                self.assertEqual(stranger.answer.get("code"), "STRANGER")
+
+    def test_a_stranger_that_claims_a_better_key_is_not_believed(self):
+        with Closed(2, "--requirepass", "right") as nodes:
+            for node in nodes.nodes:
+                node.start()
+            hello = {**hello_of(nodes[1]), "channel": "client", "key": "0" * 32}
+            for claim in {"key_rank": 5}, {"key_rank": 4, "node": "other", "number": 7}:
+                with Stranger(nodes[0], {**hello, **claim}) as stranger:
+                    self.assertEqual(stranger.answer.get("code"), "KEY")
 
     def test_a_members_name_gets_no_link_and_no_output_has_the_key(self):
         with Closed(2, "--requirepass", "right") as nodes:
