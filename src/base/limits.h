@@ -69,7 +69,11 @@ enum {
     USERS_MAX = 100000,
     USERS_BYTES_MAX = 7 << 20,       /* ACL LOAD passes them to the leader as one argument */
     USERS_0_3_BYTES_MAX = 120 << 10, /* before cluster version 0.4 */
-    USERS_STORED_BYTES_MAX = USERS_BYTES_MAX + USERS_MAX + 64, /* all `off`, and a revision */
+    USER_HISTORY_MAX = 1024,         /* of users, and as many of options (login_history.h) */
+    /* All users may be `off`, and the lines after them have the options and the history. */
+    USERS_STORED_BYTES_MAX = USERS_BYTES_MAX + USERS_MAX + 1024 + 2 * 48 * USER_HISTORY_MAX,
+    /* The digests of a node's files (node/login_files.h) are shorter than the users' lines. */
+    USERS_READING_BYTES_MAX = USERS_BYTES_MAX + 1024,
     USER_BYTES_MAX = 128 << 10,    /* by ACL SETUSER: each new rule is compared with all others */
     USER_LINE_BYTES_MAX = 1 << 20, /* one user in a file */
     USER_CHANGES_KEPT_MAX = 256,   /* for copies that a cluster client sends to other nodes */

@@ -232,6 +232,11 @@ static bool words_assign(struct reading *reading, struct slice *words, int64_t c
     return ok;
 }
 
+bool config_text_is_empty(struct slice text)
+{
+    return trimmed(text_without_mark(text)).size == 0;
+}
+
 int config_text_read(const char *path, struct buffer *out)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -257,6 +262,7 @@ static bool path_read(struct reading *reading, const char *path, struct buffer *
         buffer_printf(why, "cannot read the configuration file %.512s: %s", path,
                       strerror(-result));
     } else {
+        reading->config->has_empty_file |= config_text_is_empty(buffer_slice(&text));
         text_read(reading, path, buffer_slice(&text));
     }
     buffer_free(&text);
@@ -281,6 +287,7 @@ static bool include(struct reading *reading, const struct slice *words, int64_t 
         glob_t found;
         if (glob(pattern, 0, NULL, &found) != 0) {
             ok = strpbrk(pattern, "*?[") != NULL || path_read(reading, pattern, why);
+            reading->config->has_empty_file = true;
             continue;
         }
         for (size_t at = 0; at < found.gl_pathc && ok; at++) {

@@ -10,9 +10,12 @@
 #include "base/key_patterns.h"
 #include "base/trim_bom_and_newlines.h"
 #include "config/config_unix_socket.h"
+#include "storage/data_dir.h"
 
 #include <ctype.h>
+#include <limits.h>
 #include <stdio.h>
+#include <unistd.h>
 
 enum { ENV_NAME_MAX = 64 };
 
@@ -407,11 +410,22 @@ static void door_check(struct config *config, int argc, char **argv, char **envi
     bool is_read =
         environment_load(config, environment, &other) && flags_load(config, argc, argv, &other);
     config_redis_settle(config);
-    if (is_read && !config_check(config, &other)) {
+    if (is_read && !(config_may_be_guarded(config, &other) && config_check(config, &other))) {
         buffer_append_text(error, "\n");
         buffer_append_slice(error, buffer_slice(&other));
     }
     buffer_free(&other);
+}
+
+static bool has_meta_file(const struct config *config)
+{
+    bool is_there = false;
+    for (unsigned i = 0; config->appendonly && i < DATA_DIR_COPIES; i++) {
+        char path[PATH_MAX];
+        (void)snprintf(path, sizeof(path), "%s/%s", config->data_dir, data_dir_copy_name(i));
+        is_there |= access(path, F_OK) == 0;
+    }
+    return is_there;
 }
 
 enum config_outcome config_load(int argc, char **argv, char **environment, struct config *config,
@@ -439,5 +453,9 @@ enum config_outcome config_load(int argc, char **argv, char **environment, struc
     redeliver_warn(config);
     databases_warn(config);
     config_unix_socket_settle(config);
-    return config_check(config, error) ? outcome : CONFIG_BAD;
+    /* The users in a data directory may have the password, which the node finds out. */
+    bool is_left_to_node = outcome == CONFIG_SERVE && has_meta_file(config);
+    return (is_left_to_node || config_may_be_guarded(config, error)) && config_check(config, error)
+               ? outcome
+               : CONFIG_BAD;
 }

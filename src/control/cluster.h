@@ -64,6 +64,7 @@ struct io;
 struct joiner;
 struct leadership;
 struct log;
+struct login_survey;
 struct rebalance;
 struct peers;
 struct power_loss;
@@ -106,6 +107,8 @@ struct cluster {
     struct members members;
     /* The cluster's ACL users, as the text that meta/user_list.h describes. */
     struct buffer users;
+    /* This node's last reading of its files of logins, for the meta file (node/login_files.h). */
+    struct buffer login_reading;
     /* The cached placement of groups on nodes.  cluster_targets brings it up to date. */
     struct targets targets;
     /* What the meta group's leader knows about the members, to decide on membership changes. */
@@ -165,6 +168,8 @@ struct cluster {
     struct disk_watch disk;
     struct upgrade upgrade;
     struct link_tls tls;
+    /* The comparison of the members' logins, or NULL until an upgrade needs it. */
+    struct login_survey *login_survey;
     /* True if every outgoing RAFT link gets a notice that a client has WATCHed a missing key
      * (watch_deletion_tracking.h). */
     bool gives_watch_notice;

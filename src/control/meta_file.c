@@ -48,6 +48,14 @@ static bool has_lax_writes(const struct cluster *cluster)
     return log.synced_sequence < log.written_sequence;
 }
 
+void meta_file_set_users(struct cluster *cluster)
+{
+    /* A reading that is not stored must not count as a change, which has both copies written. */
+    bool has_reading = feature_is_on(cluster->meta.cluster_version, FEATURE_CLUSTER_LOGINS);
+    data_dir_set_users(cluster->data_dir, buffer_slice(&cluster->users),
+                       has_reading ? buffer_slice(&cluster->login_reading) : slice_from(""));
+}
+
 /* Copies the node's current members, users and log state into cluster->meta, ready to be
  * written. */
 static void stamp(struct cluster *cluster)
@@ -62,7 +70,7 @@ static void stamp(struct cluster *cluster)
         buffer_free(&bytes);
         cluster->meta.databases = (uint16_t)cluster->members.settings.values[SETTING_DATABASES];
     }
-    data_dir_set_users(cluster->data_dir, buffer_slice(&cluster->users));
+    meta_file_set_users(cluster);
     bool is_newcomer = cluster->role == NULL;
     bool is_settled = is_newcomer || (recovery_is_settled(cluster->consensus) &&
                                       !aof_sync_has_failed(cluster->shard->aof));

@@ -44,6 +44,9 @@ struct meta_file {
 /* Records which list of members the meta file holds at startup.  Replaying the log may have
  * produced a newer list. */
 void meta_file_start(struct cluster *cluster);
+/* Gives the users and the node's reading of its logins to the data directory, for its next write.
+ * The two functions that write the file do so by themselves. */
+void meta_file_set_users(struct cluster *cluster);
 /* Writes the meta file and blocks until it is on disk.  Only a node that is starting, is
  * standalone, or takes a new identity or cluster version should block like this.  Returns 0 or
  * -errno. */

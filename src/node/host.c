@@ -463,8 +463,10 @@ static int host_config_rewrite(struct host *host, struct buffer *error)
     if (job == NULL) {
         return HOST_AWAITS_FILES;
     }
-    memcpy(node->config->overrides_include, job->config.overrides_include,
-           sizeof(node->config->overrides_include));
+    if (job->is_good) {
+        config_rewritten(node->config, &job->config);
+        login_files_rewritten(node);
+    }
     return file_job_end(job, error);
 }
 

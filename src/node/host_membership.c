@@ -207,7 +207,7 @@ static enum host_change host_meet(struct cluster *cluster, const char *seed, str
         return refused(error, "ERR this node has data of its own: only an empty one can join; "
                               "start it with an empty data-dir, or let the others join it");
     }
-    if (cluster->users.size > 0) {
+    if (cluster->users.size > 0 && (node->acl->users.count > 1 || !acl_is_open(node->acl))) {
         log_event(node->log, LOG_WARN, "users_differ",
                   LOG_STR("meaning", "a node that joins a cluster gives up its own users"));
     }
@@ -231,6 +231,9 @@ static enum host_change host_upgrade(struct cluster *cluster, struct buffer *err
 {
     if (cluster->meta.cluster_version == VERSION_NEWEST) {
         return HOST_CHANGE_DONE;
+    }
+    if (cluster_decides_here(cluster) && upgrade_awaits_logins(cluster)) {
+        return HOST_CHANGE_ELSEWHERE; /* The command runs again in a moment. */
     }
     buffer_printf(error, "ERR the cluster stays at version " VERSION_FORMAT ": ",
                   cluster->meta.cluster_version);

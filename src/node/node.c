@@ -18,6 +18,7 @@
 #include "control/loop/member_role.h"
 #include "control/membership/database_count.h"
 #include "control/membership/joiner.h"
+#include "control/membership/login_survey.h"
 #include "control/moves/rebalance.h"
 #include "control/moves/removal.h"
 #include "control/status/node_vitals.h"
@@ -175,7 +176,8 @@ int node_run_once(struct node *node)
     shard->time.tolerance_ms = node->config->clock_tolerance_ms;
     shard_tick(shard);
     standstill_look(&node->dispatch, shard->now_sampled_ns);
-    users_file_step(node);
+    users_legacy_step(node);
+    login_files_step(node);
     uint32_t events = handle_events(node);
     shard_apply_durable(shard);
     member_step(&node->cluster);
@@ -730,8 +732,11 @@ void node_deinit(struct node *node)
     acl_free(node->acl);
     command_names_free(node->command_names);
     buffer_free(&node->users_followed);
-    buffer_free(&node->users_file.text);
+    buffer_free(&node->own_users.text);
+    login_files_free(&node->login_files);
+    login_survey_free(node->cluster.login_survey);
     buffer_free(&node->cluster.users);
+    buffer_free(&node->cluster.login_reading);
     if (node->cluster.data_dir != NULL) {
         if (is_clean) {
             node->cluster.meta.clean = true;

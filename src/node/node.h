@@ -18,15 +18,16 @@
 
 #include "config/config.h"
 #include "control/cluster.h"
-#include "node/acl_users_file.h"
 #include "node/config_file_background_io.h"
 #include "node/container_limits.h"
 #include "node/eviction_policy.h"
 #include "node/free_space.h"
 #include "node/graceful_stop.h"
+#include "node/login_files.h"
 #include "node/lost_files.h"
 #include "node/node_tls.h"
 #include "node/sentinel.h"
+#include "node/users_legacy.h"
 #include "partition/disk_tier/tier.h"
 #include "partition/memory/defrag.h"
 #include "partition/memory/evict.h"
@@ -58,6 +59,14 @@ struct node_rates {
     uint64_t expired_per_second_x100;
 };
 
+/* What a starting node has found in its aclfile or its `user` lines. */
+struct own_users {
+    /* The users in their stored form, with a line for `default` even if the file has none. */
+    struct buffer text;
+    bool omits_default;
+    bool is_missing, is_empty;
+};
+
 struct node {
     struct config *config; /* borrowed */
     struct io *io;         /* borrowed */
@@ -82,6 +91,10 @@ struct node {
     struct change_listener notify_listener;
     uint64_t users_epoch;    /* ... and when that was looked at */
     uint64_t settings_epoch; /* of the members, when their settings were last followed */
+    /* The cluster's users, as they were last looked at, are complete (services/acl/users.h). */
+    bool are_users_complete;
+    struct own_users own_users;
+    struct login_files login_files;
     struct users_file users_file;
     /* This is owned, and NULL without `rename-command`. */
     struct command_names *command_names;
@@ -186,10 +199,11 @@ void host_cluster_facts(const struct node *node, enum facts_wanted wanted, struc
 void host_scripts_init(struct node *node);
 void host_scripts_follow(struct node *node);
 
-/* host_acl_user_storage.c.  Reads the users of the options; then, with the data directory, looks at
- * those that count.  < 0: the node must not start, and `error` says why. */
+/* host_acl_user_storage.c.  Reads the users of the options; then, with the data directory, puts
+ * those that count into force.  < 0: the node must not start, and `error` says why. */
 [[nodiscard]] int node_users_read(struct node *node, char *error, size_t error_size);
-[[nodiscard]] int node_users_check(struct node *node, char *error, size_t error_size);
+[[nodiscard]] int node_users_start(struct node *node, bool is_newcomer, char *error,
+                                   size_t error_size);
 /* With these options and users no stranger gets in; else `error` says where. */
 [[nodiscard]] bool node_is_guarded(const struct node *node, const struct config *config,
                                    const struct acl_users *users, struct buffer *error);
@@ -203,3 +217,5 @@ struct name_translator node_name_translator(const struct node *node);
 void host_users_init(struct node *node);
 /* Takes on the cluster's users, if they have changed. */
 void host_users_follow(struct node *node);
+/* Logs that the files with which the node has started have changed the users. */
+void host_users_note_loaded(struct node *node);

@@ -138,6 +138,7 @@ static int open_data_dir(struct node *node, char *error, size_t error_size)
         return -EINVAL;
     }
     user_list_replace(&node->cluster.users, data_dir_users(node->cluster.data_dir));
+    user_list_replace(&node->cluster.login_reading, data_dir_reading(node->cluster.data_dir));
     int status = check_data_dir(node, error, error_size);
     if (status == 0 && node->cluster.meta.format < version_format(VERSION_OLDEST, KIND_DIRECTORY)) {
         log_event(node->log, LOG_WARN, "directory_converted",
@@ -270,7 +271,7 @@ int node_listen(struct node *node, char *error, size_t error_size)
         .log = node->log,
         .clients_max = config->maxclients,
         .now_ms = node->shard.now_ms,
-        .auth_required = config->requirepass[0] != '\0',
+        .auth_required = true, /* until the pipeline opens, and asks the users */
         .idle_timeout_s = config->timeout,
         .translator = node_name_translator(node),
     };
@@ -663,7 +664,7 @@ int node_start(struct node *node, struct config *config, struct io *io, struct l
         log_event(log, LOG_WARN, "no_persistence",
                   LOG_STR("meaning", "all data is gone when this process ends"));
     }
-    status = status < 0 ? status : node_users_check(node, error, error_size);
+    status = status < 0 ? status : node_users_start(node, is_newcomer(node), error, error_size);
     if (status < 0) {
         return status;
     }

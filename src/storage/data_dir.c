@@ -18,6 +18,9 @@
  *   244 u32 size of the members   248 u32 CRC-32C of the members and the families
  *   252 u32 CRC-32C of bytes 0..251   256 the members, the text of the families, the users
  *
+ * From cluster version 0.9 on, 228 has zeros and 236 the size of the node's reading of its logins.
+ * The reading follows the users, and counts with them at 220 and 224.
+ *
  * Format 3, that of the first release, has zeros from 192 on; its incarnation is the identity.
  * Format 4 has no cluster version: it is what a directory at version 0.2 is written in.
  * Format 5 has no families, and format 6 is written only where there are some.
@@ -49,8 +52,8 @@ enum {
     FORMAT_WITH_FAMILIES = 6,
     HEAD_BYTES = DATA_DIR_HEAD_BYTES,
     HEAD_CRC_AT = HEAD_BYTES - 4,
-    COPY_BYTES_MAX =
-        HEAD_BYTES + DATA_DIR_MEMBERS_BYTES_MAX + FAMILIES_TEXT_BYTES_MAX + USERS_STORED_BYTES_MAX,
+    COPY_BYTES_MAX = HEAD_BYTES + DATA_DIR_MEMBERS_BYTES_MAX + FAMILIES_TEXT_BYTES_MAX +
+                     USERS_STORED_BYTES_MAX + USERS_READING_BYTES_MAX,
     FIRST_READ_BYTES = 256 << 10, /* only a copy with many users is longer */
     COPY_CLEAN = 1 << 0,
     COPY_CLUSTERED = 1 << 1,
@@ -74,6 +77,7 @@ struct copy {
     enum copy_check check;
     uint64_t generation;
     uint64_t birth; /* of its file, as it says itself */
+    uint32_t reading_size;
     bool is_copied; /* that is not so */
     /* It has the users as of this count of their changes. */
     uint64_t users_changes;
@@ -121,7 +125,8 @@ struct data_dir {
     /* The last data_dir_write got as far as renaming a file. */
     bool may_have_written;
     struct copy copies[COPIES];
-    struct buffer users;
+    struct buffer users; /* with the reading, which is their last `reading_size` bytes */
+    uint32_t reading_size;
     uint64_t users_changes;
     uint64_t users_generation; /* of the copy that they were read from */
     struct writer background;
@@ -242,15 +247,25 @@ bool data_dir_is_copied(const struct data_dir *dir)
 
 struct slice data_dir_users(const struct data_dir *dir)
 {
-    return buffer_slice(&dir->users);
+    return slice_make(dir->users.data, dir->users.size - dir->reading_size);
 }
 
-void data_dir_set_users(struct data_dir *dir, struct slice text)
+struct slice data_dir_reading(const struct data_dir *dir)
 {
-    ASSERT(text.size <= USERS_STORED_BYTES_MAX);
-    dir->users_changes += !slice_equal(text, buffer_slice(&dir->users));
+    return dir->reading_size == 0
+               ? slice_from("")
+               : slice_make(dir->users.data + data_dir_users(dir).size, dir->reading_size);
+}
+
+void data_dir_set_users(struct data_dir *dir, struct slice text, struct slice reading)
+{
+    ASSERT(text.size <= USERS_STORED_BYTES_MAX && reading.size <= USERS_READING_BYTES_MAX);
+    dir->users_changes +=
+        !slice_equal(text, data_dir_users(dir)) || !slice_equal(reading, data_dir_reading(dir));
     dir->users.size = 0;
     buffer_append_slice(&dir->users, text);
+    buffer_append_slice(&dir->users, reading);
+    dir->reading_size = (uint32_t)reading.size;
 }
 
 uint8_t data_dir_cluster_version(const struct data_dir *dir)
@@ -330,14 +345,22 @@ struct dir_lock *data_dir_lock(struct data_dir *dir)
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
 
-/* False when what is there cannot be right. */
-static bool cluster_decode(struct data_dir_meta *meta, const char *from, uint64_t size)
+static bool has_reading(const struct data_dir_meta *meta)
 {
+    return feature_is_on(meta->cluster_version, FEATURE_CLUSTER_LOGINS);
+}
+
+/* False when what is there cannot be right. */
+static bool cluster_decode(struct copy *copy, const char *from, uint64_t size)
+{
+    struct data_dir_meta *meta = &copy->meta;
+    copy->reading_size = has_reading(meta) ? load_u32(from + 236) : 0;
     uint32_t members_size = load_u32(from + 244);
     uint32_t users_size = load_u32(from + 220);
     uint32_t families_size = meta->format >= FORMAT_WITH_FAMILIES ? load_u16(from + 218) : 0;
     if (load_u16(from + 46) > DATABASES_MAX || members_size > DATA_DIR_MEMBERS_BYTES_MAX ||
-        users_size > USERS_STORED_BYTES_MAX ||
+        copy->reading_size > users_size || copy->reading_size > USERS_READING_BYTES_MAX ||
+        users_size - copy->reading_size > USERS_STORED_BYTES_MAX ||
         size != HEAD_BYTES + members_size + families_size + users_size ||
         load_u32(from + 224) != crc32c(0, from + size - users_size, users_size) ||
         load_u32(from + 12) != size || from[152 + DATA_DIR_BOOT_MAX - 1] != '\0' ||
@@ -351,7 +374,7 @@ static bool cluster_decode(struct data_dir_meta *meta, const char *from, uint64_
     meta->databases = load_u16(from + 46);
     meta->clustered_sequence = load_u64(from + 144);
     meta->users_file_digest = load_u64(from + 228);
-    meta->users_file_revision = load_u32(from + 236);
+    meta->users_file_revision = has_reading(meta) ? 0 : load_u32(from + 236);
     meta->promised_ms = load_u32(from + 240);
     if (load_u64(from + 192) != 0) {
         meta->incarnation = load_u64(from + 192);
@@ -410,7 +433,7 @@ static struct copy copy_decode(const char *from, int64_t size)
     copy.birth = load_u64(from + 208);
     memcpy(copy.meta.cluster_id, from + 64, sizeof(copy.meta.cluster_id));
     memcpy(copy.meta.node_id, from + 80, DATA_DIR_ID_MAX);
-    if (cluster_decode(&copy.meta, from, (uint64_t)size)) {
+    if (cluster_decode(&copy, from, (uint64_t)size)) {
         copy.check = COPY_GOOD;
     }
     return copy;
@@ -461,7 +484,8 @@ static int copy_read(struct data_dir *dir, unsigned i)
     copy->is_copied = copy->birth != 0 && birth != 0 && copy->birth != birth;
     if (copy->check == COPY_GOOD && copy->generation > dir->users_generation) {
         uint32_t size = load_u32(bytes + 220);
-        data_dir_set_users(dir, slice_make(bytes + got - size, size));
+        data_dir_set_users(dir, slice_make(bytes + got - size, size - copy->reading_size),
+                           slice_make(bytes + got - copy->reading_size, copy->reading_size));
         dir->users_generation = copy->generation;
     }
     mem_free(bytes);
@@ -624,8 +648,8 @@ static void copy_encode(const struct copy *copy, struct slice users, uint64_t bi
     ASSERT(users.size == 0 || feature_is_on(meta->cluster_version, FEATURE_USERS));
     store_u32(to + 220, (uint32_t)users.size);
     store_u32(to + 224, crc32c(0, users.data, users.size));
-    store_u64(to + 228, meta->users_file_digest);
-    store_u32(to + 236, meta->users_file_revision);
+    store_u64(to + 228, has_reading(meta) ? 0 : meta->users_file_digest);
+    store_u32(to + 236, has_reading(meta) ? copy->reading_size : meta->users_file_revision);
     store_u32(to + 240, meta->promised_ms);
     store_u32(to + 244, meta->members_size);
     store_u32(to + 248,
@@ -698,9 +722,11 @@ static void writer_begin(const struct data_dir *dir, struct writer *writer,
         .copy = { .check = COPY_GOOD,
                   .generation = copies[older ^ 1u].generation + 1,
                   .users_changes = dir->users_changes,
+                  .reading_size = has_reading(meta) ? dir->reading_size : 0,
                   .meta = *meta },
     };
-    buffer_append_slice(&writer->users, buffer_slice(&dir->users));
+    buffer_append(&writer->users, dir->users.data,
+                  data_dir_users(dir).size + writer->copy.reading_size);
     (void)path_of(dir, writer->path, temporary);
 }
 

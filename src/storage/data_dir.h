@@ -41,15 +41,16 @@ struct data_dir_meta {
     uint64_t hash_seed; /* of the keyspace */
     uint32_t partitions;
     struct families families;
-    uint8_t cluster_version;      /* base/features.h; it decides the format */
-    uint32_t format;              /* in which it was found */
-    uint64_t boots;               /* times opened for serving */
-    bool clean;                   /* the last process stopped cleanly */
-    uint64_t aof_segment;         /* newest segment number that may exist (a later file is
+    uint8_t cluster_version; /* base/features.h; it decides the format */
+    uint32_t format;         /* in which it was found */
+    uint64_t boots;          /* times opened for serving */
+    bool clean;              /* the last process stopped cleanly */
+    uint64_t aof_segment;    /* newest segment number that may exist (a later file is
                              missing if the AOF ends before it) */
-    uint64_t incarnation;         /* of its log, as other nodes know it; at first the identity */
+    uint64_t incarnation;    /* of its log, as other nodes know it; at first the identity */
+    /* These two are stored only below cluster version 0.9 (node/users_legacy.h). */
     uint64_t users_file_digest;   /* of the ACL file as it was last loaded or saved; 0: unknown */
-    uint32_t users_file_revision; /* of the users at that time (node/acl_users_file.h) */
+    uint32_t users_file_revision; /* of the users at that time */
     uint16_t databases; /* their count; 0: DATABASES_MIN.  A member copies its setting here */
     /* Of a member of a cluster. */
     bool is_outside; /* the list of members does not name its incarnation yet */
@@ -110,10 +111,12 @@ bool data_dir_owns(const struct data_dir *dir, const struct io_event *event);
 [[nodiscard]] int data_dir_on_event(struct data_dir *dir);
 /* While that work is under way, the directory must not be closed.  `dir` may be NULL. */
 bool data_dir_is_busy(const struct data_dir *dir);
-/* The text of the users (meta/user_list.h): as it was read, or is to be written next.  Borrowed
- * until it is set. */
+/* The text of the users (meta/user_list.h), and the node's reading of its files of logins
+ * (node/login_files.h): as they were read, or are to be written next.  Borrowed until they are set.
+ * The reading is not written below cluster version 0.9. */
 struct slice data_dir_users(const struct data_dir *dir);
-void data_dir_set_users(struct data_dir *dir, struct slice text);
+struct slice data_dir_reading(const struct data_dir *dir);
+void data_dir_set_users(struct data_dir *dir, struct slice text, struct slice reading);
 /* As it was opened: it is a copy of the directory that was written last.  False where the file
  * system does not say when files were made. */
 bool data_dir_is_copied(const struct data_dir *dir);

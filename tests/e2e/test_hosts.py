@@ -247,8 +247,23 @@ class Guards(harness.TestCase):
             self.assertEqual(admin.call("ACL", "SETUSER", "default", ">other"), b"OK")
             self.assertEqual(admin.call("CONFIG", "SET", "requirepass", ""), b"OK")
             self.assertIn("no password", str(admin.call("ACL", "SETUSER", "default", "nopass")))
-            self.assertIn("no password", str(admin.call("ACL", "LOAD")))
+            self.assertEqual(admin.call("ACL", "LOAD"), b"OK")
         self.assertRegex(server.command("PING"), b"^-NOAUTH")
+
+    def test_stored_users_are_a_guard_if_they_have_a_password(self):
+        server = self.server("", "--requirepass", "word").start()
+        exposed = server.options[:-4]
+        for options in exposed, [*exposed, "--insecure"]:
+            server.stop()
+            server.options = options
+            self.assertRegex(server.start().command("PING"), b"^-NOAUTH")
+        with wire.Client(server.port) as admin:
+            admin.call("AUTH", "word")
+            self.assertEqual(admin.call("CONFIG", "SET", "requirepass", ""), b"OK")
+        server.stop()
+        server.options = exposed
+        self.assertRaisesRegex(RuntimeError, "no password", server.start)
+        server.stop()
 
 
 if __name__ == "__main__":

@@ -434,8 +434,8 @@ static void password(struct checker *checker, const struct doctor_node *node)
     }
     for (const struct doctor_fact *user = checker_sheet(checker, node, FROM_USERS)->first;
          user != NULL; user = user->next) {
-        /* Whether `default` needs a password depends on each node's own requirepass, so INFO is
-         * consulted instead of the ACL rules. */
+        /* Below cluster version 0.9, whether `default` needs a password depends on each node's own
+         * requirepass, so INFO is consulted instead of the ACL rules. */
         bool is_open =
             strcmp(user->name, "default") == 0
                 ? info(checker, node, "login_required") == 0
@@ -786,6 +786,7 @@ static const char *second_vote_warning(const struct checker *checker,
 static void upgrade(struct checker *checker, const struct doctor_node *node)
 {
     const char *release = checker_text(checker, node, FROM_INFO, "minidb_version");
+    static const char same_logins[] = "the same users and passwords";
     const char *step = "none";
     for (const struct doctor_node *at = NULL; (at = checker_next(checker, at)) != NULL;) {
         const char *other = checker_text(checker, at, FROM_INFO, "minidb_version");
@@ -796,13 +797,18 @@ static void upgrade(struct checker *checker, const struct doctor_node *node)
                          second_vote_warning(checker, node)));
             return;
         }
-        step = strcmp(step, "none") == 0 ? checker_text(checker, at, FROM_INFO, "minidb_upgrade")
-                                         : step;
+        /* Only the cluster's leader knows whose logins differ. */
+        const char *own = checker_text(checker, at, FROM_INFO, "minidb_upgrade");
+        step = strcmp(step, "none") == 0 || strstr(own, same_logins) != NULL ? own : step;
     }
     if (strcmp(step, "none") != 0) {
         FIND(SAY("The nodes run %s, but the cluster version is %s.", release,
                  checker_text(checker, node, FROM_INFO, "minidb_cluster_version")),
-             .advice = SAY("When all members run and you need no way back, %s.%s",
+             .advice =
+                 strstr(step, same_logins) != NULL
+                     ? SAY("The nodes' logins differ: %s.%s", step,
+                           second_vote_warning(checker, node))
+                     : SAY("When all members run and you need no way back, %s.%s",
                            strstr(step, "certificates") != NULL ? step : "send `CLUSTER UPGRADE`",
                            second_vote_warning(checker, node)));
     }

@@ -8,6 +8,7 @@
 #include "config/config.h"
 #include "control/cluster.h"
 #include "control/membership/database_count.h"
+#include "control/membership/login_survey.h"
 #include "io/log.h"
 #include "network/peer/peers.h"
 #include "network/server/server.h"
@@ -83,7 +84,9 @@ void upgrade_note_machine(struct cluster *cluster, bool is_full)
     }
 }
 
-enum upgrade_readiness upgrade_readiness(const struct cluster *cluster, struct buffer *advice)
+/* Returns the readiness as far as the members' greetings show it. */
+static enum upgrade_readiness members_readiness(const struct cluster *cluster,
+                                                struct buffer *advice)
 {
     struct buffer old = { 0 };
     struct buffer unheard = { 0 };
@@ -126,11 +129,31 @@ enum upgrade_readiness upgrade_readiness(const struct cluster *cluster, struct b
                                        : full.size > 0    ? UPGRADE_TOO_FULL
                                        : is_unfit         ? UPGRADE_UNFIT_FOR_TLS
                                                           : UPGRADE_READY;
-    buffer_printf(advice, "%srun CLUSTER UPGRADE", readiness == UPGRADE_READY ? "" : "then ");
     buffer_free(&old);
     buffer_free(&unheard);
     buffer_free(&full);
     return readiness;
+}
+
+enum upgrade_readiness upgrade_readiness(const struct cluster *cluster, struct buffer *advice)
+{
+    enum upgrade_readiness readiness = members_readiness(cluster, advice);
+    if (readiness == UPGRADE_READY && login_survey_advise(cluster, advice)) {
+        readiness = UPGRADE_LOGINS_DIFFER;
+    }
+    buffer_printf(advice, "%srun CLUSTER UPGRADE", readiness == UPGRADE_READY ? "" : "then ");
+    return readiness;
+}
+
+static bool are_members_ready(const struct cluster *cluster)
+{
+    CLEANUP(buffer_free) struct buffer advice = { 0 };
+    return members_readiness(cluster, &advice) == UPGRADE_READY;
+}
+
+bool upgrade_awaits_logins(struct cluster *cluster)
+{
+    return are_members_ready(cluster) && !login_survey_is_fresh(cluster);
 }
 
 enum upgrade_outcome upgrade_propose(struct cluster *cluster)
@@ -163,14 +186,17 @@ static enum upgrade_readiness advise(struct cluster *cluster)
     char *to = cluster->upgrade.advice;
     if (snprintf(to, UPGRADE_ADVICE_BYTES, "%.*s", (int)advice.size, advice.data) >=
         UPGRADE_ADVICE_BYTES) {
-        (void)snprintf(to, UPGRADE_ADVICE_BYTES, "%s",
-                       readiness == UPGRADE_TOO_FULL
-                           ? "free memory or set maxmemory on the nodes that CLUSTER UPGRADE names"
-                       : readiness == UPGRADE_UNFIT_FOR_TLS
-                           ? "give the nodes that CLUSTER UPGRADE names certificates that serve "
-                             "between nodes, or set tls-cluster no on all nodes"
-                           : "let all nodes run minidb " MINIDB_VERSION
-                             " (NODES shows which do), then run CLUSTER UPGRADE");
+        (void)snprintf(
+            to, UPGRADE_ADVICE_BYTES, "%s",
+            readiness == UPGRADE_TOO_FULL
+                ? "free memory or set maxmemory on the nodes that CLUSTER UPGRADE names"
+            : readiness == UPGRADE_LOGINS_DIFFER
+                ? "give the nodes that CLUSTER UPGRADE names the same users and passwords"
+            : readiness == UPGRADE_UNFIT_FOR_TLS
+                ? "give the nodes that CLUSTER UPGRADE names certificates that serve "
+                  "between nodes, or set tls-cluster no on all nodes"
+                : "let all nodes run minidb " MINIDB_VERSION
+                  " (NODES shows which do), then run CLUSTER UPGRADE");
     }
     buffer_free(&advice);
     return readiness;
@@ -196,9 +222,15 @@ void upgrade_step(struct cluster *cluster)
     if (!upgrade_follow(cluster) || LIKELY(cluster->meta.cluster_version == VERSION_NEWEST)) {
         return;
     }
+    if (are_members_ready(cluster)) {
+        login_survey_step(cluster);
+    } else {
+        login_survey_forget(cluster);
+    }
     bool is_ready = advise(cluster) == UPGRADE_READY;
     if (is_ready && cluster->config->auto_upgrade) {
-        if (!cluster->is_stopping && cluster_decides_here(cluster)) {
+        if (!cluster->is_stopping && cluster_decides_here(cluster) &&
+            !upgrade_awaits_logins(cluster) && advise(cluster) == UPGRADE_READY) {
             enum upgrade_outcome outcome = upgrade_propose(cluster);
             /* A failed proposal of the upgrade is repeated at the next call of this function. */
             (void)outcome;

@@ -6,6 +6,7 @@
  * the newest version when it has applied all of its log, and every member is connected to it and
  * runs a program that supports that version.  Nodes that join later are checked against the result.
  * It waits for a member that would refuse writes at that version, since there is no way back.
+ * It also waits until all members have the same logins (login_survey.h).
  *
  * A node learns of the decision from the meta group's log, or sooner from any member that knows it
  * (network/peer/peer_version.c).  It writes its meta files first, and only then logs, sends or
@@ -57,10 +58,15 @@ enum upgrade_readiness {
     UPGRADE_TOO_FULL,
     /* The links are to require TLS, and a member's certificates do not serve for that. */
     UPGRADE_UNFIT_FOR_TLS,
+    /* A member has other logins than this node, which leads, or has not told them. */
+    UPGRADE_LOGINS_DIFFER,
 };
 /* Returns whether the cluster version could be raised now, and appends to `advice` what the
  * operator has to do next. */
 enum upgrade_readiness upgrade_readiness(const struct cluster *cluster, struct buffer *advice);
+/* Returns true while the leader is still comparing the members' logins for a decision.  Ask for the
+ * readiness at once when it returns false. */
+[[nodiscard]] bool upgrade_awaits_logins(struct cluster *cluster);
 enum upgrade_outcome { UPGRADE_PROPOSED, UPGRADE_NOT_NOW, UPGRADE_DONE, UPGRADE_UNWRITTEN };
 /* Proposes the newest cluster version.  Call it only on the meta group's leader, once
  * upgrade_readiness returns UPGRADE_READY. */

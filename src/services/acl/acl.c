@@ -53,15 +53,10 @@ static void become(const struct acl *acl, struct conn_info *info, const struct a
     info->login.is_checked = info->login.user != NULL || !acl_user_is_unrestricted(user);
 }
 
-static bool is_set(const char *option)
-{
-    return option != NULL && option[0] != '\0';
-}
-
 bool acl_is_open(const struct acl *acl)
 {
     const struct acl_user *user = acl->default_user;
-    return user->is_on && user->needs_no_password && !is_set(acl->password);
+    return user->is_on && user->needs_no_password && !acl_legacy_has_password(acl);
 }
 
 /* Logs the connection in as the user that its certificate names.  If that user is unknown or off,
@@ -167,7 +162,7 @@ void acl_adopt(struct host *host, struct acl_users *users)
     struct acl_users before = acl->users;
     const struct acl_user *default_before = acl->default_user;
     acl->users = *users;
-    const struct acl_user *default_user = acl_users_find(users, slice_from("default"));
+    const struct acl_user *default_user = acl_users_default(users);
     ASSERT(default_user != NULL);
     acl->default_user = default_user;
     *users = (struct acl_users){ .count = 0 };
@@ -219,8 +214,8 @@ void acl_follow_databases(struct host *host)
 static bool password_is_right(const struct acl *acl, const struct acl_user *user,
                               const char given[ACL_HASH_DIGITS])
 {
-    char options[ACL_OPTIONS][ACL_HASH_DIGITS];
-    bool has_options = user == acl->default_user && is_set(acl->password);
+    char options[ACL_OPTION_HASHES_MAX][ACL_HASH_DIGITS];
+    bool has_options = user == acl->default_user && acl_legacy_has_password(acl);
     uint32_t count = has_options ? acl_option_hashes(acl, options) : 0;
     bool is_right = user->needs_no_password && !has_options;
     for (uint32_t i = 0; i < count; i++) {

@@ -4,8 +4,8 @@
  * Requests are checked on the node that their client is connected to (request/front/acl.c).  A
  * connection of the user `default` is not checked at all if that user has every permission.
  *
- * The options `requirepass` and `requirepass-also` add to the passwords that `default` has from its
- * ACL rules.  While they are set, `default` is not `nopass` (default_user_passwords.h).
+ * Every node uses the cluster's users.  `requirepass`, `requirepass-also` and the nodes' files are
+ * ways to change those (login_edit.h).
  *
  * Read next: user.h (rules), users.h (the text of all users), node/host_acl_user_storage.c (where
  * that text is stored).
@@ -13,9 +13,9 @@
 #pragma once
 
 #include "services/acl/broadcast_command_dedup.h"
-#include "services/acl/default_user_passwords.h"
 #include "services/acl/denial_log.h"
 #include "services/acl/login_throttle.h"
+#include "services/acl/passwords_legacy.h"
 #include "services/acl/users.h"
 
 struct conn;
@@ -32,7 +32,7 @@ struct acl {
     /* The option tls-auth-clients-user: whether a client certificate logs its connection in. */
     bool takes_certificates;
     /* The options requirepass and requirepass-also.  NULL or "" means that the option is not
-     * set. */
+     * set.  They count only while the users are not complete (passwords_legacy.h). */
     const char *password, *password_also;
     /* The number of failed logins by AUTH and HELLO since the last CONFIG RESETSTAT. */
     uint64_t auth_failures;

@@ -24,16 +24,16 @@ void acl_users_command(struct command_ctx *ctx)
     }
 }
 
-/* Returns the user as it is in force on this node: `default` also gets the passwords of
- * `requirepass`.  The password list is allocated in the command's arena. */
+/* Returns the user as it is in force on this node: below cluster version 0.9, `default` also gets
+ * the passwords of the node's options.  Their list is allocated in the command's arena. */
 static struct acl_user in_force(struct command_ctx *ctx, const struct acl_user *user)
 {
-    char hashes[ACL_OPTIONS][ACL_HASH_DIGITS];
+    char hashes[ACL_OPTION_HASHES_MAX][ACL_HASH_DIGITS];
     struct acl_user shown = *user;
     uint32_t options =
         user == ctx->host->acl->default_user ? acl_option_hashes(ctx->host->acl, hashes) : 0;
     struct acl_word *words =
-        arena_alloc(ctx->arena, (user->passwords.count + ACL_OPTIONS) * sizeof(*words));
+        arena_alloc(ctx->arena, (user->passwords.count + ACL_OPTION_HASHES_MAX) * sizeof(*words));
     uint32_t count = 0;
     for (uint32_t i = 0; i < options; i++) {
         char *text = arena_alloc(ctx->arena, ACL_HASH_DIGITS + 1);

@@ -3,10 +3,14 @@
  *
  * The cluster's leader decides each change: it changes a copy of the users, and proposes that copy.
  * The client's node forwards the command to the leader with its passwords replaced by hashes.  It
- * forwards LOAD with the contents of its own ACL file.
+ * forwards LOAD with the contents of its own ACL file, as an edit (login_edit.h).
  */
+#include "services/acl/cmd_acl_change.h"
+
 #include "base/arena.h"
 #include "services/acl/acl.h"
+#include "services/acl/default_user_passwords.h"
+#include "services/acl/login_edit.h"
 #include "services/common/admin_args.h"
 #include "services/host/host.h"
 #include "services/table.h"
@@ -18,9 +22,7 @@ static void error_reply(struct command_ctx *ctx, struct buffer *error)
     buffer_free(error);
 }
 
-/* Returns true if this node leads the cluster, and so decides the change of users.  Otherwise the
- * command has been answered with an error, or is marked for forwarding to the leader. */
-static bool is_decided_here(struct command_ctx *ctx)
+bool acl_is_decided_here(struct command_ctx *ctx)
 {
     if (command_lacks(ctx, FEATURE_USERS)) {
         return false;
@@ -30,9 +32,20 @@ static bool is_decided_here(struct command_ctx *ctx)
     return is_here;
 }
 
-/* Copies the users, as the latest change left them, into *out.  Returns false after replying with
- * an error. */
-static bool users_now(struct command_ctx *ctx, struct acl_users *out)
+void acl_pass_on(struct command_ctx *ctx, const struct slice *arguments, uint32_t count)
+{
+    struct slice *argv = arena_alloc(ctx->arena, (2 + count) * sizeof(*argv));
+    memcpy(argv, ctx->argv, 2 * sizeof(*argv));
+    for (uint32_t i = 0; i < count; i++) {
+        char *copy = arena_alloc(ctx->arena, arguments[i].size + 1);
+        slice_copy(copy, arguments[i]);
+        argv[2 + i] = slice_make(copy, arguments[i].size);
+    }
+    ctx->asked.argc = 2 + count;
+    ctx->asked.argv = argv;
+}
+
+bool acl_users_now(struct command_ctx *ctx, struct acl_users *out)
 {
     struct buffer error = { 0 };
     bool is_read = ctx->host->users->get(ctx->host, out, &error);
@@ -59,19 +72,11 @@ static bool are_too_new(struct command_ctx *ctx, const struct acl_users *users)
     return false;
 }
 
-/* Proposes `users` to the cluster, and frees them.  Once they are in force, the client gets
- * `count`, or OK if `count` is negative. */
-static void users_propose(struct command_ctx *ctx, struct acl_users *users, int64_t count)
+static void change_answer(struct command_ctx *ctx, enum host_change change, int64_t count,
+                          struct buffer *error)
 {
-    if (are_too_new(ctx, users)) {
-        acl_users_free(users);
-        return;
-    }
-    struct buffer error = { 0 };
-    enum host_change change = ctx->host->users->set(ctx->host, users, &error);
-    acl_users_free(users);
     if (change == HOST_CHANGE_REFUSED) {
-        error_reply(ctx, &error);
+        error_reply(ctx, error);
     } else if (change == HOST_CHANGE_BUSY) {
         reply_error(ctx->reply, "TRYAGAIN the cluster cannot take this change now; retry");
     } else if (change == HOST_CHANGE_OK) {
@@ -84,96 +89,64 @@ static void users_propose(struct command_ctx *ctx, struct acl_users *users, int6
     }
 }
 
-static bool changes_options(const struct command_ctx *ctx)
+void acl_users_propose(struct command_ctx *ctx, struct acl_users *users, int64_t count)
 {
-    return slice_equal(ctx->argv[2], slice_from("default")) &&
-           command_has(ctx, FEATURE_ONE_PASSWORD);
+    struct buffer error = { 0 };
+    if (!are_too_new(ctx, users)) {
+        change_answer(ctx, ctx->host->users->set(ctx->host, users, &error), count, &error);
+    }
+    acl_users_free(users);
 }
 
-static struct slice marked_hash(struct arena *arena, char mark, const char hash[ACL_HASH_DIGITS])
+void acl_edit_propose(struct command_ctx *ctx, struct slice encoded)
 {
-    char *word = arena_alloc(arena, 1 + ACL_HASH_DIGITS);
+    struct acl_edit edit;
+    struct buffer error = { 0 };
+    if (!command_has(ctx, FEATURE_CLUSTER_LOGINS) || !acl_edit_decode(encoded, &edit)) {
+        (void)args_syntax_error(ctx);
+    } else {
+        change_answer(ctx, ctx->host->users->edit(ctx->host, &edit, &error), -1, &error);
+    }
+}
+
+static bool is_for_default(const struct command_ctx *ctx)
+{
+    return slice_equal(ctx->argv[2], slice_from("default"));
+}
+
+struct slice acl_hash_rule(struct command_ctx *ctx, char mark, const char hash[ACL_HASH_DIGITS])
+{
+    char *word = arena_alloc(ctx->arena, 1 + ACL_HASH_DIGITS);
     word[0] = mark;
     memcpy(word + 1, hash, ACL_HASH_DIGITS);
     return slice_make(word, 1 + ACL_HASH_DIGITS);
 }
 
-struct rule_list {
-    const struct slice *words;
-    uint32_t count;
-};
-
-/* Returns the ACL rules from argument `at` on.  If they remove a requirepass password only in its
- * form without a byte order mark, the removal of the form with the mark is put first
- * (acl_marked_forms). */
-static struct rule_list rules_from(struct command_ctx *ctx, uint32_t at, bool has_options)
-{
-    char hashes[ACL_OPTIONS][ACL_HASH_DIGITS];
-    uint32_t given = ctx->argc - at;
-    uint32_t implied =
-        has_options ? acl_marked_forms(ctx->host->acl, ctx->argv + at, given, hashes) : 0;
-    if (implied == 0) {
-        return (struct rule_list){ ctx->argv + at, given };
-    }
-    struct slice *words = arena_alloc(ctx->arena, (implied + given) * sizeof(*words));
-    for (uint32_t i = 0; i < implied; i++) {
-        words[i] = marked_hash(ctx->arena, '!', hashes[i]);
-    }
-    memcpy(words + implied, ctx->argv + at, given * sizeof(*words));
-    return (struct rule_list){ words, implied + given };
-}
-
 /* Replaces the passwords in the arguments by hashes: ">password" becomes "#hash", and "<password"
- * becomes "!hash".  For `default`, it also inserts "=hash" for each password in this node's
- * options, which the leader may not know. */
+ * becomes "!hash". */
 static void passwords_hash(struct command_ctx *ctx, struct acl_fan_out *copy)
 {
-    char hashes[ACL_OPTIONS][ACL_HASH_DIGITS];
-    uint32_t options =
-        changes_options(ctx) && !copy->is_passed_on ? acl_option_hashes(ctx->host->acl, hashes) : 0;
-    struct rule_list rules = rules_from(ctx, 3, options > 0);
-    struct slice *argv = arena_alloc(ctx->arena, (3 + options + rules.count) * sizeof(*argv));
-    uint32_t argc = 3;
-    memcpy(argv, ctx->argv, argc * sizeof(*argv));
-    for (uint32_t i = 0; i < options; i++) {
-        argv[argc++] = marked_hash(ctx->arena, '=', hashes[i]);
-    }
-    for (uint32_t i = 0; i < rules.count; i++) {
-        struct slice word = rules.words[i];
-        if (word.size > 0 && (word.data[0] == '>' || word.data[0] == '<')) {
-            acl_password_hash(slice_make(word.data + 1, word.size - 1), hashes[0]);
-            word = marked_hash(ctx->arena, word.data[0] == '>' ? '#' : '!', hashes[0]);
+    struct slice *argv = arena_alloc(ctx->arena, copy->argc * sizeof(*argv));
+    for (uint32_t i = 0; i < copy->argc; i++) {
+        struct slice word = argv[i] = copy->argv[i];
+        if (i >= 3 && word.size > 0 && (word.data[0] == '>' || word.data[0] == '<')) {
+            char hash[ACL_HASH_DIGITS];
+            acl_password_hash(slice_make(word.data + 1, word.size - 1), hash);
+            argv[i] = acl_hash_rule(ctx, word.data[0] == '>' ? '#' : '!', hash);
         }
-        argv[argc++] = word;
     }
-    copy->argc = argc;
     copy->argv = argv;
 }
 
 static bool rules_apply(struct command_ctx *ctx, struct acl_users *users, struct buffer *error)
 {
+    if (is_for_default(ctx) && acl_legacy_revokes(ctx)) {
+        return acl_legacy_setuser(ctx, users, error);
+    }
     struct acl_reading reading = acl_reading_of(ctx->host->acl, /* is_stored= */ false);
-    if (!changes_options(ctx)) {
-        return acl_user_apply(acl_users_get(users, &reading, ctx->argv[2]), &reading, ctx->argv + 3,
-                              ctx->argc - 3, error);
-    }
-    struct acl_words options = { .count = 0 };
-    char hashes[ACL_OPTIONS][ACL_HASH_DIGITS];
-    for (uint32_t i = acl_option_hashes(ctx->host->acl, hashes); i-- > 0;) {
-        (void)acl_words_add(&options, slice_make(hashes[i], ACL_HASH_DIGITS), 0);
-    }
-    uint32_t at = 3;
-    for (; at < ctx->argc && ctx->argv[at].size > 0 && ctx->argv[at].data[0] == '='; at++) {
-        struct slice hash = slice_make(ctx->argv[at].data + 1, ctx->argv[at].size - 1);
-        if (ctx->conn != NULL || !acl_is_hash(hash)) {
-            break;
-        }
-        (void)acl_words_add(&options, hash, 0);
-    }
-    struct rule_list rules = rules_from(ctx, at, options.count > 0);
-    bool is_good = acl_default_apply(users, &reading, &options, rules.words, rules.count, error);
-    acl_words_clear(&options);
-    return is_good;
+    struct acl_user *user = acl_users_get(users, &reading, ctx->argv[2]);
+    return (is_for_default(ctx) ? acl_default_apply : acl_user_apply)(user, &reading, ctx->argv + 3,
+                                                                      ctx->argc - 3, error);
 }
 
 static void too_long_reply(struct command_ctx *ctx)
@@ -226,13 +199,16 @@ void acl_setuser_command(struct command_ctx *ctx)
         too_long_reply(ctx);
         return;
     }
+    if (is_for_default(ctx) && acl_legacy_revokes(ctx) && !copy.is_passed_on) {
+        acl_legacy_name_options(ctx, &copy);
+    }
     passwords_hash(ctx, &copy);
-    if (!is_decided_here(ctx)) {
+    if (!acl_is_decided_here(ctx)) {
         acl_fan_out_pass_on(ctx, &copy);
         return;
     }
     struct acl_users users;
-    if (!users_now(ctx, &users)) {
+    if (!acl_users_now(ctx, &users)) {
         return;
     }
     struct buffer error = { 0 };
@@ -241,7 +217,7 @@ void acl_setuser_command(struct command_ctx *ctx)
     size_t before = user_bytes(&users, ctx->argv[2]);
     int64_t reply = -1;
     if (acl_fan_out_is_done(ctx, &copy, &users, &reply)) {
-        users_propose(ctx, &users, reply);
+        acl_users_propose(ctx, &users, reply);
     } else if (!rules_apply(ctx, &users, &error)) {
         acl_users_free(&users);
         error_reply(ctx, &error);
@@ -251,22 +227,7 @@ void acl_setuser_command(struct command_ctx *ctx)
         too_long_reply(ctx);
     } else {
         acl_fan_out_remember(ctx, &copy, &users, reply);
-        users_propose(ctx, &users, reply);
-    }
-}
-
-void acl_passwords_propose(struct command_ctx *ctx, struct slice hashes)
-{
-    struct acl_reading reading = acl_reading_of(ctx->host->acl, /* is_stored= */ false);
-    struct acl_users users;
-    if (!users_now(ctx, &users)) {
-        return;
-    }
-    if (acl_passwords_replace(&users, &reading, hashes)) {
-        users_propose(ctx, &users, -1);
-    } else {
-        acl_users_free(&users);
-        (void)args_syntax_error(ctx);
+        acl_users_propose(ctx, &users, reply);
     }
 }
 
@@ -280,12 +241,12 @@ void acl_deluser_command(struct command_ctx *ctx)
             return;
         }
     }
-    if (!is_decided_here(ctx)) {
+    if (!acl_is_decided_here(ctx)) {
         acl_fan_out_pass_on(ctx, &copy);
         return;
     }
     struct acl_users users;
-    if (!users_now(ctx, &users)) {
+    if (!acl_users_now(ctx, &users)) {
         return;
     }
     int64_t count = 0;
@@ -295,70 +256,10 @@ void acl_deluser_command(struct command_ctx *ctx)
         }
         acl_fan_out_remember(ctx, &copy, &users, count);
     }
-    users_propose(ctx, &users, count);
+    acl_users_propose(ctx, &users, count);
 }
 
-static void pass_on_loaded(struct command_ctx *ctx, const struct acl_users *users)
-{
-    struct buffer text = { 0 };
-    acl_users_write(users, &text);
-    struct slice *argv = arena_alloc(ctx->arena, 3 * sizeof(*argv));
-    argv[0] = ctx->argv[0];
-    argv[1] = ctx->argv[1];
-    argv[2] =
-        slice_make(memcpy(arena_alloc(ctx->arena, text.size), text.data, text.size), text.size);
-    ctx->asked.argc = 3;
-    ctx->asked.argv = argv;
-    buffer_free(&text);
-}
-
-/* Proposes the users of an ACL file in place of the present users, but keeps revoked passwords
- * revoked.  Frees `loaded`. */
-static void loaded_propose(struct command_ctx *ctx, struct acl_users *loaded)
-{
-    struct acl_users before;
-    if (!users_now(ctx, &before)) {
-        acl_users_free(loaded);
-        return;
-    }
-    if (before.revoked.count > 0 &&
-        acl_users_find(loaded, slice_from("default"))->needs_no_password) {
-        reply_error(ctx->reply, "ERR the file gives the user 'default' no password, which would "
-                                "make a revoked requirepass valid again; nothing was loaded. "
-                                "If that is intended, run ACL SETUSER default nopass first");
-        acl_users_free(&before);
-        acl_users_free(loaded);
-        return;
-    }
-    for (uint32_t i = 0; i < before.revoked.count; i++) {
-        (void)acl_words_add(&loaded->revoked, acl_word_text(&before.revoked.items[i]), 0);
-    }
-    acl_users_free(&before);
-    users_propose(ctx, loaded, -1);
-}
-
-/* Runs "ACL LOAD text [mark]", which only nodes send.  A node adds the mark if it has started with
- * an edited ACL file. */
-static void load_for_node(struct command_ctx *ctx)
-{
-    const struct acl *acl = ctx->host->acl;
-    struct acl_users users;
-    struct buffer error = { 0 };
-    if (!is_decided_here(ctx)) {
-        return;
-    }
-    if (ctx->argc == 4 && !ctx->host->users->yield_to(ctx->host, ctx->argv[2], ctx->argv[3])) {
-        reply_error(ctx->reply, "ERR users have changed since this node loaded or saved its file");
-    } else if (!acl_users_read_stored(&users, &acl->table, ctx->argv[2], &acl->users, &error)) {
-        error_reply(ctx, &error);
-    } else {
-        loaded_propose(ctx, &users);
-    }
-}
-
-/* Returns true if the file operation with this `status` has succeeded.  Otherwise the command waits
- * for the file, or is answered with `error`, which is freed. */
-static bool status_take(struct command_ctx *ctx, int status, struct buffer *error)
+bool acl_status_take(struct command_ctx *ctx, int status, struct buffer *error)
 {
     if (status == HOST_AWAITS_FILES) {
         ctx->wait = COMMAND_WAIT_FILES;
@@ -368,32 +269,35 @@ static bool status_take(struct command_ctx *ctx, int status, struct buffer *erro
     return status >= 0;
 }
 
+static void load_edit(struct command_ctx *ctx, struct slice encoded)
+{
+    if (acl_is_decided_here(ctx)) {
+        acl_edit_propose(ctx, encoded);
+    } else {
+        acl_pass_on(ctx, (struct slice[]){ slice_from(ACL_EDIT_WORD), encoded }, 2);
+    }
+}
+
+/* ACL LOAD, which only nodes send with arguments. */
 void acl_load_command(struct command_ctx *ctx)
 {
-    struct acl_users users;
+    CLEANUP(buffer_free) struct buffer encoded = { 0 };
     struct buffer error = { 0 };
-    if (ctx->conn == NULL && (ctx->argc == 3 || ctx->argc == 4)) {
-        load_for_node(ctx);
-    } else if (ctx->argc != 2) {
+    if (ctx->argc > (ctx->conn == NULL ? 4 : 2)) {
         command_reply_arity(ctx->reply, ctx->command);
-    } else if (!status_take(ctx, ctx->host->users->load(ctx->host, &users, &error), &error)) {
-        return;
-    } else if (!command_has(ctx, FEATURE_USERS)) {
-        /* At this cluster version each node still has its own users. */
-        acl_adopt(ctx->host, &users);
-        reply_ok(ctx->reply);
-    } else if (is_decided_here(ctx)) {
-        loaded_propose(ctx, &users);
-    } else {
-        pass_on_loaded(ctx, &users);
-        acl_users_free(&users);
+    } else if (ctx->argc == 4 && args_is(ctx, 2, ACL_EDIT_WORD)) {
+        load_edit(ctx, ctx->argv[3]);
+    } else if (ctx->argc > 2 || !command_has(ctx, FEATURE_CLUSTER_LOGINS)) {
+        acl_legacy_load(ctx);
+    } else if (acl_status_take(ctx, ctx->host->users->load(ctx->host, &encoded, &error), &error)) {
+        load_edit(ctx, buffer_slice(&encoded));
     }
 }
 
 void acl_save_command(struct command_ctx *ctx)
 {
     struct buffer error = { 0 };
-    if (status_take(ctx, ctx->host->users->save(ctx->host, &error), &error)) {
+    if (acl_status_take(ctx, ctx->host->users->save(ctx->host, &error), &error)) {
         reply_ok(ctx->reply);
     }
 }

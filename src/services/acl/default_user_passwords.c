@@ -4,242 +4,161 @@
 #include "services/acl/default_user_passwords.h"
 
 #include "base/trim_bom_and_newlines.h"
-#include "services/acl/acl.h"
+#include "services/acl/login_lines.h"
 
-static struct slice hash_text(const char hash[ACL_HASH_DIGITS])
+static const char prefix[] = "#option ";
+
+const char *acl_option_name(enum acl_option option)
 {
-    return slice_make(hash, ACL_HASH_DIGITS);
+    return option == ACL_REQUIREPASS ? "requirepass" : "requirepass-also";
 }
 
-/* Returns true if the password with this hash is revoked.  No password is revoked while `default`
- * has `nopass`, which accepts any password. */
-static bool is_revoked(const struct acl *acl, struct slice hash)
+/* ── lines ───────────────────────────────────────────────────────────────────────────────────── */
+
+/* Appends the option's line.  `second` may be NULL, and then `first` too.  Two hashes are sorted,
+ * so that equal passwords give equal lines. */
+static void line_write(enum acl_option option, const char *first, const char *second,
+                       struct buffer *out)
 {
-    return !acl->default_user->needs_no_password &&
-           acl_words_find(&acl->users.revoked, hash) != NULL;
+    bool swaps = second != NULL && memcmp(first, second, ACL_HASH_DIGITS) > 0;
+    const char *hashes[] = { swaps ? second : first, swaps ? first : second };
+    buffer_printf(out, "%s%s", prefix, acl_option_name(option));
+    for (size_t i = 0; i < ARRAY_COUNT(hashes) && hashes[i] != NULL; i++) {
+        buffer_append_byte(out, ' ');
+        buffer_append(out, hashes[i], ACL_HASH_DIGITS);
+    }
+    buffer_append_byte(out, '\n');
 }
 
-static struct slice option_text(const char *option)
+void acl_option_line_write(enum acl_option option, struct slice password, struct buffer *out)
 {
-    return slice_from(option != NULL ? option : "");
+    struct slice shown = text_without_mark(password);
+    char hashes[2][ACL_HASH_DIGITS];
+    acl_password_hash(password, hashes[0]);
+    acl_password_hash(shown, hashes[1]);
+    line_write(option, password.size > 0 ? hashes[0] : NULL,
+               shown.size > 0 && shown.size < password.size ? hashes[1] : NULL, out);
 }
 
-/* The option requirepass or requirepass-also.  `hash` is of its value, and `shown` of the value
- * without a byte order mark; usually they are equal. */
-struct option {
-    bool is_set, is_marked;
-    /* True if the CONFIG SET that is being checked sets this option. */
-    bool is_named;
-    char hash[ACL_HASH_DIGITS], shown[ACL_HASH_DIGITS];
-};
-
-static struct option option_of(struct slice value)
+void acl_option_lines_write(const struct acl_words *passwords, struct buffer *out)
 {
-    struct slice shown = text_without_mark(value);
-    struct option option = { .is_set = value.size > 0,
-                             .is_marked = shown.size > 0 && shown.size < value.size };
-    acl_password_hash(value, option.hash);
-    if (option.is_marked) {
-        acl_password_hash(shown, option.shown);
-    } else {
-        memcpy(option.shown, option.hash, ACL_HASH_DIGITS);
+    for (enum acl_option option = 0; option < ACL_OPTIONS; option++) {
+        const char *hashes[2] = { NULL, NULL };
+        for (uint32_t i = 0; i < passwords->count; i++) {
+            if ((passwords->items[i].number & acl_option_bit(option)) != 0) {
+                hashes[hashes[0] != NULL] = passwords->items[i].text;
+            }
+        }
+        if (hashes[0] != NULL) {
+            line_write(option, hashes[0], hashes[1], out);
+        }
+    }
+}
+
+/* Returns the option of the line, or ACL_OPTIONS if it names none. */
+static enum acl_option option_of(struct slice line)
+{
+    struct slice head = acl_line_head(line);
+    if (!slice_begins(head, prefix)) {
+        return ACL_OPTIONS;
+    }
+    struct slice name = slice_make(head.data + strlen(prefix), head.size - strlen(prefix));
+    enum acl_option option = 0;
+    while (option < ACL_OPTIONS && !slice_equal(name, slice_from(acl_option_name(option)))) {
+        option++;
     }
     return option;
 }
 
-/* Writes to `out` those of requirepass and requirepass-also that are set and not revoked by an ACL
- * rule, and returns their number. */
-static uint32_t options_valid(const struct acl *acl, struct option out[2])
+bool acl_option_line_read(struct acl_user *user, struct slice line)
 {
-    struct slice values[] = { option_text(acl->password), option_text(acl->password_also) };
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < ARRAY_COUNT(values) && values[i].size > 0; i++) {
-        out[count] = option_of(values[i]);
-        count += !is_revoked(acl, hash_text(out[count].hash));
-    }
-    return count;
-}
-
-uint32_t acl_option_hashes(const struct acl *acl, char out[ACL_OPTIONS][ACL_HASH_DIGITS])
-{
-    struct option options[2];
-    uint32_t valid = options_valid(acl, options);
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < valid; i++) {
-        memcpy(out[count++], options[i].hash, ACL_HASH_DIGITS);
-        if (options[i].is_marked && !is_revoked(acl, hash_text(options[i].shown))) {
-            memcpy(out[count++], options[i].shown, ACL_HASH_DIGITS);
-        }
-    }
-    return count;
-}
-
-/* ── ACL SETUSER default ─────────────────────────────────────────────────────────────────────── */
-
-static bool rules_remove(const struct slice *rules, uint32_t count, const char *hash)
-{
-    bool is_found = false;
-    for (uint32_t i = 0; i < count && !is_found; i++) {
-        if (slice_begins(rules[i], "<")) {
-            char named[ACL_HASH_DIGITS];
-            acl_password_hash(slice_make(rules[i].data + 1, rules[i].size - 1), named);
-            is_found = slice_equal(hash_text(named), hash_text(hash));
-        } else if (slice_begins(rules[i], "!")) {
-            is_found =
-                slice_equal(slice_make(rules[i].data + 1, rules[i].size - 1), hash_text(hash));
-        }
-    }
-    return is_found;
-}
-
-uint32_t acl_marked_forms(const struct acl *acl, const struct slice *rules, uint32_t count,
-                          char out[ACL_OPTIONS][ACL_HASH_DIGITS])
-{
-    struct option options[2];
-    uint32_t valid = options_valid(acl, options);
-    uint32_t found = 0;
-    for (uint32_t i = 0; i < valid; i++) {
-        const struct option *option = &options[i];
-        bool is_listed = found > 0 && memcmp(out[0], option->hash, ACL_HASH_DIGITS) == 0;
-        if (option->is_marked && rules_remove(rules, count, option->shown) &&
-            !rules_remove(rules, count, option->hash) && !is_listed) {
-            memcpy(out[found++], option->hash, ACL_HASH_DIGITS);
-        }
-    }
-    return found;
-}
-
-/* Removes the user's passwords from the revoked list, because a rule that sets a password makes it
- * valid again. */
-static void reinstate(struct acl_users *users, const struct acl_user *user)
-{
-    for (uint32_t i = 0; i < user->passwords.count; i++) {
-        acl_words_remove(&users->revoked, acl_word_text(&user->passwords.items[i]));
-    }
-}
-
-bool acl_default_apply(struct acl_users *users, const struct acl_reading *reading,
-                       const struct acl_words *options, const struct slice *words, uint32_t count,
-                       struct buffer *error)
-{
-    struct acl_user *user = acl_users_find(users, slice_from("default"));
-    bool was_open = user->needs_no_password;
-    /* The passwords from requirepass and requirepass-also temporarily join the user's passwords, so
-     * that the rules can remove them. */
-    for (uint32_t i = 0; i < options->count; i++) {
-        (void)acl_words_add(&user->passwords, acl_word_text(&options->items[i]), 0);
+    enum { WORD_BYTES = 1 + ACL_HASH_DIGITS };
+    enum acl_option option = option_of(line);
+    size_t at = acl_line_head(line).size;
+    bool is_good = option != ACL_OPTIONS && (line.size - at) % WORD_BYTES == 0 &&
+                   (line.size - at) / WORD_BYTES <= 2;
+    for (; is_good && at < line.size; at += WORD_BYTES) {
+        struct slice hash = slice_make(line.data + at + 1, ACL_HASH_DIGITS);
+        is_good = acl_is_hash(hash);
+        (void)acl_words_add(&user->passwords, hash, acl_option_bit(option));
         user->needs_no_password = false;
     }
-    if (!acl_user_apply(user, reading, words, count, error)) {
-        return false;
-    }
-    bool are_all_kept = options->count > 0;
-    for (uint32_t i = 0; i < options->count; i++) {
-        struct slice hash = acl_word_text(&options->items[i]);
-        const struct acl_word *kept = acl_words_find(&user->passwords, hash);
-        are_all_kept &= kept != NULL;
-        if (kept == NULL && !user->needs_no_password) {
-            (void)acl_words_add(&users->revoked, hash, 0);
-        } else if (kept != NULL && kept->number != ACL_PASSWORD_BY_RULE) {
-            acl_words_remove(&user->passwords, hash);
+    return is_good;
+}
+
+/* ── changes ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* Removes the passwords that neither a rule nor an option sets any more. */
+static void unset_remove(struct acl_words *passwords)
+{
+    for (uint32_t i = passwords->count; i-- > 0;) {
+        if (passwords->items[i].number == 0) {
+            acl_words_remove(passwords, acl_word_text(&passwords->items[i]));
         }
     }
-    if (user->needs_no_password) {
-        /* The rule `nopass` makes all revoked values of requirepass and requirepass-also valid
-         * again. */
-        acl_words_clear(&users->revoked);
+}
+
+bool acl_options_change(struct acl_user *user, struct slice lines, struct slice own_line)
+{
+    bool is_good = true;
+    for (struct slice line; is_good && acl_line_next(&lines, &line);) {
+        enum acl_option option = option_of(line);
+        bool ends_all = option == ACL_REQUIREPASS && !acl_line_is_removal(line);
+        for (uint32_t i = 0; i < user->passwords.count; i++) {
+            struct acl_word *word = &user->passwords.items[i];
+            if ((ends_all || (word->number & acl_option_bit(option)) != 0) &&
+                !acl_line_has(own_line, acl_word_text(word))) {
+                word->number &= ~(uint32_t)ACL_PASSWORD_BY_RULE;
+            }
+            word->number &= ~acl_option_bit(option);
+        }
+        is_good = acl_option_line_read(user, line);
     }
-    user->needs_no_password |= was_open && are_all_kept && user->passwords.count == 0;
-    reinstate(users, user);
+    unset_remove(&user->passwords);
+    return is_good;
+}
+
+void acl_passwords_add(struct acl_user *user, const struct acl_words *passwords, uint32_t bits)
+{
+    for (uint32_t i = 0; i < passwords->count; i++) {
+        const struct acl_word *word = &passwords->items[i];
+        if ((word->number & bits) != 0) {
+            (void)acl_words_add(&user->passwords, acl_word_text(word), word->number & bits);
+            user->needs_no_password = false;
+        }
+    }
+}
+
+/* Returns true if the user still has each hash that `bit` marks in `before`. */
+static bool has_all(const struct acl_user *user, const struct acl_words *before, uint32_t bit)
+{
+    for (uint32_t i = 0; i < before->count; i++) {
+        if ((before->items[i].number & bit) != 0 &&
+            acl_words_find(&user->passwords, acl_word_text(&before->items[i])) == NULL) {
+            return false;
+        }
+    }
     return true;
 }
 
-/* ── CONFIG SET requirepass ──────────────────────────────────────────────────────────────────── */
-
-/* Returns the password option `name` as it will be after a CONFIG SET of `pairs`.  `now` is its
- * present value. */
-static struct option option_after(const char *name, const char *now, const struct slice *pairs,
-                                  uint32_t count)
+bool acl_default_apply(struct acl_user *user, const struct acl_reading *reading,
+                       const struct slice *words, uint32_t count, struct buffer *error)
 {
-    struct option option = option_of(option_text(now));
-    for (uint32_t i = 0; i + 1 < count; i += 2) {
-        if (slice_equal_nocase(pairs[i], name)) {
-            option = option_of(pairs[i + 1]);
-            option.is_named = true;
+    struct acl_user before = { .name = NULL };
+    acl_passwords_add(&before, &user->passwords, ~(uint32_t)ACL_PASSWORD_BY_RULE);
+    bool is_good = acl_user_apply(user, reading, words, count, error);
+    uint32_t kept = ACL_PASSWORD_BY_RULE;
+    for (enum acl_option option = 0; option < ACL_OPTIONS; option++) {
+        /* A password with a byte order mark ends if a rule removes either of its forms. */
+        if (user->needs_no_password || has_all(user, &before.passwords, acl_option_bit(option))) {
+            kept |= acl_option_bit(option);
         }
     }
-    return option;
-}
-
-static bool option_is(const struct option *option, struct slice hash)
-{
-    return option->is_set && (slice_equal(hash_text(option->hash), hash) ||
-                              slice_equal(hash_text(option->shown), hash));
-}
-
-static bool option_is_set_again(const struct acl *acl, const struct option *option)
-{
-    return option->is_named && option->is_set &&
-           (is_revoked(acl, hash_text(option->hash)) || is_revoked(acl, hash_text(option->shown)));
-}
-
-/* Adds the hashes of the password in requirepass or requirepass-also, with and without byte order
- * mark, to `hashes`.  Returns true if either was missing. */
-static bool option_add(struct acl_words *hashes, const struct option *option)
-{
-    bool is_new = acl_words_add(hashes, hash_text(option->hash), 0);
-    return acl_words_add(hashes, hash_text(option->shown), 0) || is_new;
-}
-
-void acl_passwords_after(const struct acl *acl, const struct slice *pairs, uint32_t count,
-                         struct buffer *out_hashes)
-{
-    struct option first = option_after("requirepass", acl->password, pairs, count);
-    struct option second = option_after("requirepass-also", acl->password_also, pairs, count);
-    struct option former = option_after("requirepass-also", acl->password_also, NULL, 0);
-    if (!first.is_set) {
-        return;
+    for (uint32_t i = 0; i < user->passwords.count; i++) {
+        user->passwords.items[i].number &= kept;
     }
-    const struct acl_words *rules = &acl->default_user->passwords;
-    struct acl_words after = { .count = 0 };
-    for (uint32_t i = 0; i < rules->count; i++) {
-        struct slice hash = acl_word_text(&rules->items[i]);
-        bool is_replaced = first.is_named || option_is(&former, hash);
-        if (!is_replaced || option_is(&first, hash) || option_is(&second, hash)) {
-            (void)acl_words_add(&after, hash, 0);
-        }
-    }
-    bool changes = after.count < rules->count || option_is_set_again(acl, &first);
-    if (option_is_set_again(acl, &second)) {
-        changes |= option_add(&after, &second);
-    }
-    /* Other nodes may have no requirepass, so the rules must keep at least one password.  A revoked
-     * requirepass cannot serve as that password, and then the rules stay unchanged. */
-    changes &= first.is_named || after.count > 0 || !is_revoked(acl, hash_text(first.hash));
-    if (first.is_named || after.count == 0) {
-        (void)option_add(&after, &first);
-    }
-    for (uint32_t i = 0; changes && i < after.count; i++) {
-        buffer_append_slice(out_hashes, acl_word_text(&after.items[i]));
-    }
-    acl_words_clear(&after);
-}
-
-bool acl_passwords_replace(struct acl_users *users, const struct acl_reading *reading,
-                           struct slice hashes)
-{
-    struct acl_user *user = acl_users_find(users, slice_from("default"));
-    struct buffer error = { 0 };
-    bool is_good =
-        hashes.size > 0 && hashes.size <= USER_BYTES_MAX && hashes.size % ACL_HASH_DIGITS == 0;
-    acl_words_clear(&user->passwords);
-    for (size_t at = 0; is_good && at < hashes.size; at += ACL_HASH_DIGITS) {
-        char rule[1 + ACL_HASH_DIGITS] = "#";
-        memcpy(rule + 1, hashes.data + at, ACL_HASH_DIGITS);
-        struct slice word = slice_make(rule, sizeof(rule));
-        is_good = acl_user_apply(user, reading, &word, 1, &error);
-    }
-    reinstate(users, user);
-    buffer_free(&error);
+    unset_remove(&user->passwords);
+    acl_passwords_add(user, &before.passwords, kept);
+    acl_words_clear(&before.passwords);
     return is_good;
 }

@@ -1,53 +1,44 @@
 /*
- * default_user_passwords.h — reconciles the two sources of passwords of the user `default`: ACL
- * rules and options.
+ * default_user_passwords.h — the passwords that requirepass and requirepass-also give to `default`.
  *
- * Rules belong to the cluster, while `requirepass` and `requirepass-also` belong to each node and
- * are read again from its file at every start.  As in Redis, replacing the password in one way
- * invalidates the password that was set in the other way:
+ * They are passwords of the cluster's user like those of its rules, and acl_word.number says what
+ * has set each one.  The list of users keeps them apart from the user's line, as a node's files do:
  *
- *   ACL SETUSER default resetpass   The hashes of the options are stored as revoked, together with
- *                                   the users (users.h).  A revoked option lets no client in.
- *   CONFIG SET requirepass new      If the rules have passwords, the new one takes their place.
+ *   #option requirepass hash
+ *   #option requirepass-also hash
  *
- * Both need FEATURE_ONE_PASSWORD.  Without it, the passwords of options and rules are independent.
+ * A password that begins with a byte order mark has two hashes: with and without it.
  */
 #pragma once
 
-#include "services/acl/users.h"
+#include "services/acl/user.h"
 
-struct command_ctx;
-struct acl;
+enum acl_option { ACL_REQUIREPASS, ACL_REQUIREPASS_ALSO, ACL_OPTIONS };
 
-/* The most password hashes that come from options.  requirepass and requirepass-also each have two
- * if they begin with a byte order mark: with and without it. */
-enum { ACL_OPTIONS = 4 };
+const char *acl_option_name(enum acl_option option);
+/* Returns the bit of acl_word.number that marks the option's passwords. */
+static inline uint32_t acl_option_bit(enum acl_option option)
+{
+    return (uint32_t)ACL_PASSWORD_BY_RULE << (1 + option);
+}
 
-/* Writes to `out` the hashes of the options requirepass and requirepass-also that are set and not
- * revoked by an ACL rule, and returns their number. */
-uint32_t acl_option_hashes(const struct acl *acl, char out[ACL_OPTIONS][ACL_HASH_DIGITS]);
+/* Appends the line that gives the option this password, or that removes it if that is empty. */
+void acl_option_line_write(enum acl_option option, struct slice password, struct buffer *out);
+/* Appends a line for each option that has set one of these passwords. */
+void acl_option_lines_write(const struct acl_words *passwords, struct buffer *out);
+/* Adds the hashes of an option's line to the user.  Returns false if the line is malformed. */
+[[nodiscard]] bool acl_option_line_read(struct acl_user *user, struct slice line);
 
-/* Finds the values of requirepass and requirepass-also with a byte order mark that `rules` remove
- * only in the form without the mark.  Writes the hashes of the forms with the mark, which must be
- * removed too, and returns their number. */
-uint32_t acl_marked_forms(const struct acl *acl, const struct slice *rules, uint32_t count,
-                          char out[ACL_OPTIONS][ACL_HASH_DIGITS]);
+/* Sets or removes the options in `lines`, which ends the passwords that they had.  As in Redis, a
+ * new requirepass also ends those of the rules.  A password of the rules stays in both cases if
+ * `own_line` names it.  Returns false if a line is malformed. */
+[[nodiscard]] bool acl_options_change(struct acl_user *user, struct slice lines,
+                                      struct slice own_line);
+/* Adds to the user those of `passwords` that one of `bits` has set. */
+void acl_passwords_add(struct acl_user *user, const struct acl_words *passwords, uint32_t bits);
 
-/* Applies rules to the user `default`, like acl_user_apply.  The rules may also remove the
- * passwords from requirepass and requirepass-also whose hashes are in `options`, which are then
- * revoked. */
-[[nodiscard]] bool acl_default_apply(struct acl_users *users, const struct acl_reading *reading,
-                                     const struct acl_words *options, const struct slice *words,
-                                     uint32_t count, struct buffer *error);
-
-/* Appends the password hashes that the rules of `default` must have once CONFIG SET has set these
- * names and values.  Appends nothing if the rules stay as they are. */
-void acl_passwords_after(const struct acl *acl, const struct slice *pairs, uint32_t count,
-                         struct buffer *out_hashes);
-/* Replaces the passwords of `default` with the concatenated `hashes`.  Returns false if they are
- * malformed. */
-[[nodiscard]] bool acl_passwords_replace(struct acl_users *users, const struct acl_reading *reading,
-                                         struct slice hashes);
-/* Proposes to the cluster that `default` gets exactly these password hashes, and answers the
- * command.  It runs on the cluster's leader, and is defined in cmd_acl_change.c. */
-void acl_passwords_propose(struct command_ctx *ctx, struct slice hashes);
+/* Applies rules to the user `default`, like acl_user_apply.  They can remove the options'
+ * passwords too, except by `nopass`. */
+[[nodiscard]] bool acl_default_apply(struct acl_user *user, const struct acl_reading *reading,
+                                     const struct slice *words, uint32_t count,
+                                     struct buffer *error);

@@ -19,8 +19,8 @@
 enum { ACL_ROWS = COMMANDS_COUNT + SUBCOMMANDS_COUNT, ACL_HASH_DIGITS = 2 * SHA256_BYTES };
 enum { ACL_ROW_WORDS = (ACL_ROWS + 63) / 64, ACL_CATEGORIES_MAX = 32 };
 enum { ACL_KEY_READ = 1, ACL_KEY_WRITE = 2, ACL_KEY_BOTH = ACL_KEY_READ | ACL_KEY_WRITE };
-/* The value of acl_word.number for a password that was set by an ACL rule, not by an option
- * (default_user_passwords.h). */
+/* The bit of acl_word.number for a password that an ACL rule has set.  The higher bits stand for
+ * options (default_user_passwords.h). */
 enum { ACL_PASSWORD_BY_RULE = 1 };
 
 /* Facts about each command that ACL checks need, indexed by command id.  They are computed once

@@ -6,7 +6,11 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/trim_bom_and_newlines.h"
+#include "services/acl/default_user_passwords.h"
+#include "services/acl/login_lines.h"
 #include "services/common/admin_args.h"
+
+static const char complete_word[] = "#complete";
 
 /* Returns the index at which the named user is stored, or would be inserted.  A name that contains
  * a zero byte matches no user. */
@@ -31,6 +35,13 @@ struct acl_user *acl_users_find(const struct acl_users *users, struct slice name
     uint32_t at = place_of(users, name);
     bool is_there = at < users->count && slice_equal(slice_from(users->items[at]->name), name);
     return is_there ? users->items[at] : NULL;
+}
+
+struct acl_user *acl_users_default(const struct acl_users *users)
+{
+    struct acl_user *user = acl_users_find(users, slice_from("default"));
+    ASSERT(user != NULL);
+    return user;
 }
 
 /* Splits a line at white space, and returns the number of words.  As in Redis's ACL files there is
@@ -115,6 +126,22 @@ void acl_users_free(struct acl_users *users)
     *users = (struct acl_users){ .count = 0 };
 }
 
+/* Appends the user's line, without the passwords that only options have set. */
+static void line_write(const struct acl_user *user, struct buffer *out)
+{
+    struct acl_user by_rules = *user;
+    struct acl_word *words = mem_alloc((user->passwords.count + 1) * sizeof(*words));
+    by_rules.passwords = (struct acl_words){ .items = words };
+    for (uint32_t i = 0; i < user->passwords.count; i++) {
+        if ((user->passwords.items[i].number & ACL_PASSWORD_BY_RULE) != 0) {
+            words[by_rules.passwords.count++] = user->passwords.items[i];
+        }
+    }
+    buffer_printf(out, "user %s", user->name);
+    acl_user_write(&by_rules, out);
+    mem_free(words);
+}
+
 void acl_users_write(const struct acl_users *users, struct buffer *out)
 {
     for (uint32_t i = 0; i < users->count; i++) {
@@ -122,14 +149,23 @@ void acl_users_write(const struct acl_users *users, struct buffer *out)
         if (user->line.size > 0) {
             buffer_append_slice(out, buffer_slice(&user->line));
         } else {
-            buffer_printf(out, "user %s", user->name);
-            acl_user_write(user, out);
+            line_write(user, out);
         }
         buffer_append_byte(out, '\n');
+    }
+    if (users->is_complete) {
+        acl_option_lines_write(&acl_users_default(users)->passwords, out);
+        acl_line_append(out, slice_from(complete_word));
+        return;
     }
     for (uint32_t i = 0; i < users->revoked.count; i++) {
         buffer_printf(out, "#revoked %s\n", users->revoked.items[i].text);
     }
+}
+
+bool acl_list_is_complete(struct slice text)
+{
+    return acl_lines_with(text, complete_word).size > 0;
 }
 
 bool acl_users_fit(const struct acl_users *users, size_t size, struct buffer *error)
@@ -160,15 +196,33 @@ struct reader {
     uint32_t known_at;
 };
 
-static bool words_read(struct reader *reader, struct slice line, const struct slice *words,
-                       uint32_t count, struct buffer *why)
+/* Reads a line that begins with '#'.  In an operator's file nearly all of them are comments. */
+static bool remark_read(struct reader *reader, struct slice line, const struct slice *words,
+                        uint32_t count, struct buffer *why)
 {
     struct acl_users *users = reader->users;
     if (count == 2 && slice_equal(words[0], slice_from("#revoked")) && acl_is_hash(words[1])) {
         (void)acl_words_add(&users->revoked, words[1], 0);
     }
-    if (count == 0 || words[0].data[0] == '#') {
+    if (!reader->reading->is_stored) {
         return true;
+    }
+    users->is_complete |= slice_equal(line, slice_from(complete_word));
+    struct acl_user *user = acl_users_find(users, slice_from("default"));
+    if (slice_equal(words[0], slice_from("#option")) &&
+        (user == NULL || !acl_option_line_read(user, line))) {
+        buffer_append_text(why, "the line of an option is malformed");
+        return false;
+    }
+    return true;
+}
+
+static bool words_read(struct reader *reader, struct slice line, const struct slice *words,
+                       uint32_t count, struct buffer *why)
+{
+    struct acl_users *users = reader->users;
+    if (count == 0 || words[0].data[0] == '#') {
+        return count == 0 || remark_read(reader, line, words, count, why);
     }
     if (count < 2 || !slice_equal_nocase(words[0], "user") || !acl_name_is_good(words[1])) {
         buffer_append_text(why, "should start with user keyword followed by the username");

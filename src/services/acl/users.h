@@ -2,8 +2,9 @@
  * users.h — the set of all ACL users, and the text in which they are stored and sent.
  *
  * The text is a Redis ACL file, with a line "user name rule ..." for each user.  `default` always
- * exists; without a line it is on, needs no password and may do everything.  Each revoked password
- * option has a line "#revoked hash", which Redis does not have.
+ * exists; without a line it is on, needs no password and may do everything.  The stored text goes
+ * on with lines that Redis does not have: the options' passwords (default_user_passwords.h), the
+ * word "#complete", and the history (login_history.h).
  *
  * A set of users never changes.  ACL SETUSER produces the text of a new set, the cluster agrees on
  * that text (meta/user_list.h), and each node parses it.  The new set shares the users whose lines
@@ -20,8 +21,11 @@ struct acl_users {
     uint32_t count;
     /* True if the parsed text had no line for `default`. */
     bool omits_default;
-    /* The hashes of passwords from the options requirepass and requirepass-also that no longer let
-     * a client in (default_user_passwords.h). */
+    /* True if these users are all logins there are, so that no node adds its own requirepass.  The
+     * cluster's users are complete from cluster version 0.9 on. */
+    bool is_complete;
+    /* Before that, the hashes of passwords from requirepass and requirepass-also that no longer let
+     * a client in (passwords_legacy.h).  Each has a line "#revoked hash". */
     struct acl_words revoked;
 };
 
@@ -40,6 +44,10 @@ struct acl_users {
 void acl_users_write(const struct acl_users *users, struct buffer *out);
 void acl_users_free(struct acl_users *users);
 
+/* Returns true if this stored text has complete users. */
+bool acl_list_is_complete(struct slice text);
+
+struct acl_user *acl_users_default(const struct acl_users *users);
 /* Returns the user with this name, or NULL. */
 struct acl_user *acl_users_find(const struct acl_users *users, struct slice name);
 /* Returns the named user, first copying it if it is shared, so that the caller may change it.

@@ -62,6 +62,10 @@ void cluster_report_command(struct command_ctx *ctx)
     struct buffer report = { 0 };
     ctx->host->view->report(ctx->host->cluster, &report);
     report_figures_write(ctx->host, &report);
+    if (ctx->conn == NULL && ctx->caller == NULL) {
+        /* The leader compares this before an upgrade (control/membership/login_survey.h). */
+        ctx->host->users->legacy.describe(ctx->host, &report);
+    }
     reply_bulk(ctx->reply, buffer_slice(&report));
     buffer_free(&report);
 }

@@ -4,14 +4,17 @@
  * The options themselves belong to the root (host->options): here patterns are matched, names
  * looked up and the errors said that do not depend on what an option means.  CONFIG GET CLUSTER and
  * CONFIG SET CLUSTER are about what all nodes agree on: cmd_membership.c.  So is one option,
- * notify-keyspace-events: a member passes it on to the leader of the cluster.  A new requirepass
- * may change the cluster's users as well (acl/default_user_passwords.h).
+ * notify-keyspace-events: a member passes it on to the leader of the cluster.  requirepass and
+ * requirepass-also change the cluster's users (acl/login_edit.h).
  */
 #include "base/arena.h"
 #include "base/key_patterns.h"
 #include "base/keyspace_event_classes.h"
 #include "base/text.h"
 #include "services/acl/acl.h"
+#include "services/acl/cmd_acl_change.h"
+#include "services/acl/default_user_passwords.h"
+#include "services/acl/login_edit.h"
 #include "services/admin/admin.h"
 #include "services/catalog/script_catalog.h"
 #include "services/common/secret_arguments.h"
@@ -23,8 +26,8 @@ struct config_match {
     uint32_t option, arg;
 };
 
-/* In the place of an option: how a member passes the new hashes of `default` on to the leader. */
-static const char default_hashes[] = "default-hashes";
+/* In the place of an option: how a member passes new passwords on to the leader. */
+static const char passwords_word[] = "requirepass-edit";
 
 static void config_matches(const struct command_ctx *ctx, struct buffer *out);
 static bool is_pattern(struct slice text);
@@ -108,68 +111,132 @@ static bool options_set(struct command_ctx *ctx, const struct slice *pairs, uint
            status_take(ctx, ctx->host->options.set(ctx->host, pairs, count, &error), &error);
 }
 
-/* Where notify-keyspace-events stands with a good value; 0: nowhere. */
-static uint32_t events_find(const struct command_ctx *ctx, uint32_t *out_classes)
+/* Returns the index of the argument that names this option, or 0. */
+static uint32_t pair_find(const struct command_ctx *ctx, const char *name)
 {
     for (uint32_t i = 2; i + 1 < ctx->argc; i += 2) {
-        if (args_is(ctx, i, "notify-keyspace-events")) {
-            return event_classes_read(ctx->argv[i + 1], out_classes) ? i : 0;
+        if (args_is(ctx, i, name)) {
+            return i;
         }
     }
     return 0;
 }
 
-/* The other options first, on this node; then that one, for the cluster. */
-static void events_set(struct command_ctx *ctx, uint32_t at, uint32_t classes)
+/* What a CONFIG SET changes for the whole cluster. */
+struct shared_change {
+    /* An encoded edit of the passwords, or empty. */
+    struct slice edit;
+    /* Where notify-keyspace-events stands, or 0; and its value. */
+    uint32_t events_at, classes;
+};
+
+static void shared_propose(struct command_ctx *ctx, const struct shared_change *change)
 {
     struct host *host = ctx->host;
-    struct slice *argv = arena_alloc(ctx->arena, ctx->argc * sizeof(*argv));
-    memcpy(argv, ctx->argv, ctx->argc * sizeof(*argv));
-    memmove(argv + 4, argv + 2, (at - 2) * sizeof(*argv));
-    argv[2] = ctx->argv[at];
-    argv[3] = ctx->argv[at + 1];
-    if (!options_set(ctx, argv + 4, ctx->argc - 4)) {
+    if (!host->control->leads_cluster(host->cluster)) {
+        struct slice words[4];
+        uint32_t count = 0;
+        if (change->edit.size > 0) {
+            words[count++] = slice_from(passwords_word);
+            words[count++] = change->edit;
+        }
+        if (change->events_at != 0) {
+            words[count++] = ctx->argv[change->events_at];
+            words[count++] = ctx->argv[change->events_at + 1];
+        }
+        ctx->wait = COMMAND_WAIT_LEADER;
+        acl_pass_on(ctx, words, count);
         return;
     }
-    if (!host->control->leads_cluster(host->cluster)) {
-        ctx->wait = COMMAND_WAIT_LEADER;
-        ctx->asked.argc = 4;
-        ctx->asked.argv = argv;
-    } else if (host->control->events_set(host->cluster, classes) == HOST_CHANGE_OK) {
+    if (change->edit.size > 0) {
+        acl_edit_propose(ctx, change->edit);
+    }
+    if (change->events_at == 0 || (change->edit.size > 0 && ctx->wait != COMMAND_WAIT_USERS)) {
+        return;
+    }
+    if (host->control->events_set(host->cluster, change->classes) == HOST_CHANGE_OK) {
         ctx->wait = COMMAND_WAIT_USERS;
         ctx->wait_count = -1;
     } else {
+        ctx->wait = COMMAND_WAIT_NONE;
         reply_error(ctx->reply, "TRYAGAIN the cluster cannot take this change now; retry");
     }
 }
 
-static void hashes_set(struct command_ctx *ctx, struct slice hashes)
+/* Sets the command's options on this node, apart from the one at `but`, which may be 0. */
+static bool own_options_set(struct command_ctx *ctx, uint32_t but)
 {
-    if (ctx->host->control->leads_cluster(ctx->host->cluster)) {
-        acl_passwords_propose(ctx, hashes);
-        return;
+    struct slice *pairs = arena_alloc(ctx->arena, ctx->argc * sizeof(*pairs));
+    uint32_t count = 0;
+    for (uint32_t i = 2; i < ctx->argc; i += 2) {
+        if (i != but) {
+            pairs[count++] = ctx->argv[i];
+            pairs[count++] = ctx->argv[i + 1];
+        }
     }
-    struct slice *argv = arena_alloc(ctx->arena, 4 * sizeof(*argv));
-    memcpy(argv, ctx->argv, 2 * sizeof(*argv));
-    argv[2] = slice_from(default_hashes);
-    argv[3] = slice_make(memcpy(arena_alloc(ctx->arena, hashes.size), hashes.data, hashes.size),
-                         hashes.size);
-    ctx->wait = COMMAND_WAIT_LEADER;
-    ctx->asked.argc = 4;
-    ctx->asked.argv = argv;
+    return options_set(ctx, pairs, count);
 }
 
-/* The options first, on this node; then the passwords of `default`, for the cluster. */
-static void passwords_set(struct command_ctx *ctx, struct slice hashes, bool sets_events)
+static bool has_loaded(struct command_ctx *ctx)
 {
     struct host_facts facts = host_facts(ctx->host, FACTS_AT_HAND);
-    if (facts.loading) {
-        reply_error(ctx->reply, "LOADING minidb is loading the dataset in memory");
-    } else if (sets_events) {
+    return !facts.loading || args_refuse(ctx, "LOADING minidb is loading the dataset in memory");
+}
+
+/* Appends the edit that the command makes of the passwords, if any.  Returns false after replying
+ * with an error. */
+static bool edit_make(struct command_ctx *ctx, struct buffer *out)
+{
+    CLEANUP(buffer_free) struct buffer lines = { 0 };
+    for (enum acl_option option = 0; option < ACL_OPTIONS; option++) {
+        uint32_t at = pair_find(ctx, acl_option_name(option));
+        if (at != 0) {
+            acl_option_line_write(option, ctx->argv[at + 1], &lines);
+        }
+    }
+    if (lines.size == 0 || !command_has(ctx, FEATURE_CLUSTER_LOGINS)) {
+        return true;
+    }
+    struct acl_edit edit = { ACL_EDIT_CONFIG, .lines[ACL_PART_OPTIONS] = buffer_slice(&lines) };
+    CLEANUP(buffer_free) struct buffer why = { 0 };
+    acl_edit_encode(&edit, out);
+    if (!ctx->host->users->allows(ctx->host, &edit, &why)) {
+        reply_errorf(ctx->reply, "ERR CONFIG SET failed - %.*s", (int)why.size, why.data);
+        return false;
+    }
+    return has_loaded(ctx);
+}
+
+/* Below cluster version 0.9, answers a command that replaces passwords in the rules of `default`.
+ * Returns false for any other CONFIG SET. */
+static bool legacy_answer(struct command_ctx *ctx, bool sets_events)
+{
+    CLEANUP(buffer_free) struct buffer hashes = { 0 };
+    if (acl_legacy_revokes(ctx)) {
+        acl_passwords_after(ctx->host->acl, ctx->argv + 2, ctx->argc - 2, &hashes);
+    }
+    if (hashes.size > 0 && sets_events) {
         reply_error(ctx->reply, "ERR CONFIG SET failed - the password and notify-keyspace-events "
                                 "both change the cluster: set them one after the other");
-    } else if (options_set(ctx, ctx->argv + 2, ctx->argc - 2)) {
-        hashes_set(ctx, hashes);
+    } else if (hashes.size > 0 && has_loaded(ctx) && own_options_set(ctx, 0)) {
+        acl_legacy_passwords_propose(ctx, buffer_slice(&hashes));
+    }
+    return hashes.size > 0;
+}
+
+/* Runs what another node has passed on to the leader.  Its other options are none of ours. */
+static void set_for_node(struct command_ctx *ctx, struct shared_change change)
+{
+    if (args_is(ctx, 2, passwords_word)) {
+        change.edit = ctx->argv[3];
+    }
+    uint32_t pairs = (uint32_t)(change.edit.size > 0) + (change.events_at != 0);
+    if (ctx->argc == 4 && args_is(ctx, 2, ACL_LEGACY_HASHES_WORD) && acl_legacy_revokes(ctx)) {
+        acl_legacy_passwords_propose(ctx, ctx->argv[3]);
+    } else if (ctx->argc == 2 + 2 * pairs) {
+        shared_propose(ctx, &change);
+    } else {
+        (void)args_syntax_error(ctx);
     }
 }
 
@@ -205,37 +272,30 @@ void config_set_command(struct command_ctx *ctx)
     if (patterns_answer(ctx)) {
         return;
     }
-    bool has_one_password = command_has(ctx, FEATURE_ONE_PASSWORD);
-    bool is_for_leader = ctx->conn == NULL && ctx->caller == NULL;
-    if (has_one_password && is_for_leader && ctx->argc == 4 && args_is(ctx, 2, default_hashes)) {
-        hashes_set(ctx, ctx->argv[3]);
+    struct shared_change change = { .events_at = pair_find(ctx, "notify-keyspace-events") };
+    bool has_events = change.events_at != 0 &&
+                      event_classes_read(ctx->argv[change.events_at + 1], &change.classes);
+    if (!has_events || !ctx->host->control->is_member(ctx->host->cluster) ||
+        !command_has(ctx, FEATURE_KEYSPACE_EVENTS)) {
+        change.events_at = 0;
+    }
+    if (ctx->conn == NULL && ctx->caller == NULL) {
+        set_for_node(ctx, change);
         return;
     }
-    uint32_t classes = 0;
-    uint32_t events_at = events_find(ctx, &classes);
-    bool is_shared = events_at != 0 && ctx->host->control->is_member(ctx->host->cluster) &&
-                     command_has(ctx, FEATURE_KEYSPACE_EVENTS);
-    /* Another node's connection: its options are none of ours. */
-    if (is_for_leader && !(is_shared && ctx->argc == 4)) {
-        (void)args_syntax_error(ctx);
-        return;
-    }
+    CLEANUP(buffer_free) struct buffer edit = { 0 };
     if (!config_set_check(ctx) ||
-        (events_at != 0 && classes != 0 && command_lacks(ctx, FEATURE_KEYSPACE_EVENTS))) {
+        (has_events && change.classes != 0 && command_lacks(ctx, FEATURE_KEYSPACE_EVENTS)) ||
+        legacy_answer(ctx, change.events_at != 0) || !edit_make(ctx, &edit) ||
+        !own_options_set(ctx, change.events_at)) {
         return;
     }
-    struct buffer hashes = { 0 };
-    if (has_one_password) {
-        acl_passwords_after(ctx->host->acl, ctx->argv + 2, ctx->argc - 2, &hashes);
-    }
-    if (hashes.size > 0) {
-        passwords_set(ctx, buffer_slice(&hashes), is_shared);
-    } else if (is_shared) {
-        events_set(ctx, events_at, classes);
-    } else if (options_set(ctx, ctx->argv + 2, ctx->argc - 2)) {
+    change.edit = buffer_slice(&edit);
+    if (edit.size > 0 || change.events_at != 0) {
+        shared_propose(ctx, &change);
+    } else {
         reply_ok(ctx->reply);
     }
-    buffer_free(&hashes);
 }
 
 void config_resetstat_command(struct command_ctx *ctx)

@@ -48,12 +48,11 @@ void echo_command(struct command_ctx *ctx)
 
 void auth_command(struct command_ctx *ctx)
 {
-    const char *secret = ctx->host->acl->password;
     if (ctx->argc > 3) {
         (void)args_syntax_error(ctx);
         return;
     }
-    if (ctx->argc == 2 && (secret == NULL || *secret == '\0') &&
+    if (ctx->argc == 2 && !acl_legacy_has_password(ctx->host->acl) &&
         ctx->host->acl->default_user->needs_no_password) {
         reply_error(ctx->reply,
                     "ERR AUTH <password> called without any password configured for the "

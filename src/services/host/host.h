@@ -34,6 +34,7 @@
 
 #include <errno.h>
 
+struct acl_edit;
 struct acl_users;
 struct command_names;
 
@@ -74,16 +75,23 @@ struct host_users {
     /* A copy of all users, as the last change left them; and their change. */
     bool (*get)(struct host *host, struct acl_users *out, struct buffer *error);
     enum host_change (*set)(struct host *host, const struct acl_users *users, struct buffer *error);
-    /* Whether a node's edited file may replace the users (node/acl_users_file.h). */
-    bool (*yield_to)(struct host *host, struct slice text, struct slice mark);
-    /* Reads the users of this node's options; writes those in force to its aclfile.  Both need
-     * files.  < 0: `error` says why not. */
-    int (*load)(struct host *host, struct acl_users *out, struct buffer *error);
+    /* Their change by an edit (acl/login_edit.h); and whether this node would allow that. */
+    enum host_change (*edit)(struct host *host, const struct acl_edit *edit, struct buffer *error);
+    bool (*allows)(struct host *host, const struct acl_edit *edit, struct buffer *error);
+    /* Appends the users of this node's file as an encoded edit; writes those in force to its
+     * aclfile.  Both need files.  < 0: `error` says why not. */
+    int (*load)(struct host *host, struct buffer *out, struct buffer *error);
     int (*save)(struct host *host, struct buffer *error);
-    /* The disk has the mark of the last load or save, or has refused it (node/acl_users_file.h). */
+    /* The disk has the node's last reading of its files, or has refused it (node/login_files.h). */
     bool (*is_marked)(struct host *host);
     /* Bits that nobody can predict. */
     uint64_t (*random)(struct host *host);
+    /* These serve below cluster version 0.9 (node/users_legacy.h). */
+    struct {
+        bool (*yield_to)(struct host *host, struct slice text, struct slice mark);
+        int (*load)(struct host *host, struct acl_users *out, struct buffer *error);
+        void (*describe)(struct host *host, struct buffer *out);
+    } legacy;
 };
 
 /* Its stream of changes (changes/changes_command_reply.h, changes/psync/psync.h). */

@@ -143,6 +143,8 @@ class ThreeNodes(harness.TestCase):
 
 class Passwords(harness.TestCase):
     WORDS = ("old", "also", "new", "newer")
+    OPTIONS = SMALL
+    WARNING = "event=users_differ names=requirepass"
 
     def valid(self, server):
         """A right password now and then keeps the wrong ones from being slowed down."""
@@ -157,7 +159,7 @@ class Passwords(harness.TestCase):
         return client
 
     def test_either_way_replaces_what_the_other_has_set(self):
-        with harness.Server(*SMALL, "--requirepass", "old") as server:
+        with harness.Server(*self.OPTIONS, "--requirepass", "old") as server:
             admin = self.admin(server, "old")
             for line, valid in (
                     ("ACL SETUSER default -debug", "old"),
@@ -181,12 +183,11 @@ class Passwords(harness.TestCase):
             server.kill()
             server.start()
             self.assertEqual(self.valid(server), "new")
-            self.assertIn("has replaced the password in requirepass", server.log())
+            self.assertIn(self.WARNING, server.log())
 
-    @staticmethod
-    def with_file(rule):
+    def with_file(self, rule):
         """A server, not yet started, with the password "old" and an ACL file of one line."""
-        server = harness.Server(*SMALL, "--requirepass", "old")
+        server = harness.Server(*self.OPTIONS, "--requirepass", "old")
         path = os.path.join(server.directory, "users.acl")
         server.options += ["--aclfile", path]
         with open(path, "w", encoding="ascii") as file:
@@ -202,21 +203,8 @@ class Passwords(harness.TestCase):
                 self.assertEqual(admin.call(*line.split()), b"OK", line)
                 self.assertEqual(self.valid(server), valid, line)
 
-    def test_a_revoked_password_does_not_come_back_by_the_way(self):
-        with self.with_file("user other on >also ~* +get") as server:
-            admin = self.admin(server, "old")
-            for line in ("CONFIG SET requirepass-also new", "ACL SETUSER default resetpass >new",
-                         "CONFIG SET requirepass-also "):
-                self.assertEqual(admin.call(*line.split(" ")), b"OK", line)
-            self.assertIn("revoked requirepass", str(admin.call("ACL", "LOAD")))
-            self.assertEqual(self.valid(server), "new")
-            for line, valid in (("ACL SETUSER default nopass", "old"),
-                                ("ACL SETUSER default >newer", "old newer")):
-                self.assertEqual(admin.call(*line.split()), b"OK", line)
-                self.assertEqual(self.valid(server), valid, line)
-
     def test_in_a_cluster_through_every_node(self):
-        with cluster.Quick(3, *SMALL) as nodes:
+        with cluster.Quick(3, *self.OPTIONS) as nodes:
             admins = [self.enterContext(cluster.Connection(node, 60)) for node in nodes.nodes]
 
             def change(admin, line, valid):
@@ -234,6 +222,26 @@ class Passwords(harness.TestCase):
                 node.start(wait=False)
                 harness.await_true("it has the users", lambda node=node: self.valid(node) ==
                                    "newer", despite=(OSError,), pause_s=0.1)
+
+
+class PasswordsOfEachNode(Passwords):
+    """Below cluster version 0.9 each node adds its own requirepass to the cluster's users."""
+
+    OPTIONS = (*SMALL, "--initial-cluster-version", "0.8")
+    WARNING = "has replaced the password in requirepass"
+
+    def test_a_revoked_password_does_not_come_back_by_the_way(self):
+        with self.with_file("user other on >also ~* +get") as server:
+            admin = self.admin(server, "old")
+            for line in ("CONFIG SET requirepass-also new", "ACL SETUSER default resetpass >new",
+                         "CONFIG SET requirepass-also "):
+                self.assertEqual(admin.call(*line.split(" ")), b"OK", line)
+            self.assertIn("revoked requirepass", str(admin.call("ACL", "LOAD")))
+            self.assertEqual(self.valid(server), "new")
+            for line, valid in (("ACL SETUSER default nopass", "old"),
+                                ("ACL SETUSER default >newer", "old newer")):
+                self.assertEqual(admin.call(*line.split()), b"OK", line)
+                self.assertEqual(self.valid(server), valid, line)
 
     def test_an_earlier_cluster_version_stores_nothing_new(self):
         with harness.Server(*SMALL, "--requirepass", "old", "--initial-cluster-version",

@@ -296,7 +296,7 @@ class Lone(harness.TestCase):
     def logs_in(self, server, *words):
         return server.command("AUTH", *words) == b"OK"
 
-    def test_a_file_counts_until_a_command_changes_a_user(self):
+    def test_a_file_and_commands_change_the_same_users(self):
         server = harness.Server(*SMALL)
         path = self.write(server, "users.acl", "\ufeff# two\r\nuser ann on >first ~* +@all\r\n\r\n")
         server.options += ["--aclfile", path]
@@ -310,7 +310,6 @@ class Lone(harness.TestCase):
             server.kill()
             server.start()
             self.assertTrue(self.logs_in(server, "bob", "third"))
-            self.assertIn("event=users_differ", server.log())
             self.assertEqual(server.command("ACL", "SAVE"), b"OK")
             with open(path, encoding="utf-8") as file:
                 self.assertIn("user bob on sanitize-payload #" +

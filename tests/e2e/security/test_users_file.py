@@ -49,6 +49,11 @@ class Case(harness.TestCase):
 
 
 class Edited(Case):
+    """Below cluster version 0.9 a file is loaded as a whole; test_logins.py goes on from there."""
+
+    def start(self, count, *options, **more):
+        return super().start(count, *options, "--initial-cluster-version", "0.8", **more)
+
     def test_standalone(self):
         for commands, is_read in ((["LOAD"], True), (["SETUSER cy", "SAVE"], True),
                                   (["LOAD", "LOAD", "DELUSER nobody"], True),

@@ -121,12 +121,19 @@ TEST(the_loop_of_a_member_runs_no_file_operation)
     CHECK_EQ(unlink(path), 0);
 }
 
-/* Checks that the node has a new mark of its ACL file, and that a power loss would keep it. */
+static uint64_t reading_digest(const struct machine *machine)
+{
+    return acl_line_digest(buffer_slice(&cluster_on(machine)->login_reading));
+}
+
+/* Checks that the node has a new reading of its ACL file, and that a power loss would keep it. */
 static void check_marked(const struct machine *machine, uint64_t *digest)
 {
-    CHECK(cluster_on(machine)->meta.users_file_digest != *digest);
-    *digest = cluster_on(machine)->meta.users_file_digest;
-    CHECK_EQ(load_u64(newer_copy(machine) + 228), *digest);
+    const char *copy = newer_copy(machine);
+    uint32_t size = load_u32(copy + 236);
+    CHECK(reading_digest(machine) != *digest);
+    *digest = reading_digest(machine);
+    CHECK_EQ(acl_line_digest(slice_make(copy + load_u32(copy + 12) - size, size)), *digest);
 }
 
 TEST(a_load_or_save_of_users_is_answered_when_its_mark_is_on_disk)
@@ -135,7 +142,7 @@ TEST(a_load_or_save_of_users_is_answered_when_its_mark_is_on_disk)
         char path[] = "/tmp/minidb-acl-XXXXXX";
         struct many *many = many_with_acl_file(6, path);
         struct machine *machine = connected(many->machines[slow]);
-        uint64_t digest = cluster_on(machine)->meta.users_file_digest;
+        uint64_t digest = reading_digest(machine);
         CHECK(begins(ASK(machine, "FAULT", "DISK", "DELAY", "20"), "+OK"));
         acl_file_write(path, "annabel");
         CHECK(begins(ASK(machine, "ACL", "LOAD"), "+OK"));

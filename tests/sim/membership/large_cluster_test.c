@@ -143,7 +143,8 @@ TEST(the_list_reaches_those_who_are_not_in_the_meta_group)
     CHECK(begins(ASK(asked, "CONFIG", "SET", "CLUSTER", "down-replace-after", "77"), "+OK"));
     CHECK(begins(ASK(asked, "ACL", "SETUSER", "ann", "on", ">pw", "+@all"), "+OK"));
     for (uint32_t i = 0; i < NODES; i++) { /* at once */
-        CHECK(many->is_down[i] || cluster_on(many->machines[i])->users.size > 0);
+        CHECK(many->is_down[i] || acl_line_has(buffer_slice(&cluster_on(many->machines[i])->users),
+                                               slice_from("user ann ")));
     }
     for (uint32_t i = 0; i < NODES; i++) { /* what they have learned is on their disks */
         if (!many->is_down[i]) {

@@ -484,15 +484,6 @@ TEST(open_doors_are_refused)
         CHECK_EQ(load(&config, &error, NO_ENV, ARGS("--host", open[i])), CONFIG_BAD);
         config_deinit(&config);
     }
-    /* Taking the password away at run time would open the door as well. */
-    CHECK_EQ(load(&config, &error, NO_ENV, ARGS("--host=0.0.0.0", "--requirepass=x")),
-             CONFIG_SERVE);
-    struct config_changes changes;
-    struct slice pair[2] = { slice_from("requirepass"), slice_from("") };
-    error.size = 0;
-    CHECK(config_set(&config, pair, 1, &changes, &error) < 0);
-    CHECK(strcmp(config.requirepass, "x") == 0);
-    config_deinit(&config);
     buffer_free(&error);
 }
 

@@ -259,7 +259,7 @@ TEST(a_worker_writes_both_copies_and_never_undoes_a_later_write)
         CHECK_EQ(open_dir(disk, false, &meta, &dir), DATA_DIR_EXISTING);
         struct data_dir_meta wanted = meta_make(7);
         uint64_t opens = disk->counts[IO_FILE_OPEN], renames = disk->counts[IO_FILE_RENAME];
-        data_dir_set_users(dir, slice_from("user ann"));
+        data_dir_set_users(dir, slice_from("user ann"), slice_from(""));
         data_dir_write_begin(dir, &wanted);
         CHECK_EQ(disk->counts[IO_FILE_OPEN], opens);
         int status = -EINPROGRESS, expected = 0;

@@ -3,8 +3,8 @@
  * certificate files (COMMAND_WAIT_FILES).
  *
  * Only the first command of the queue has a job on the worker thread, and it runs again when that
- * job has ended (node/config_file_background_io.h).  The answer to ACL LOAD or ACL SAVE then also
- * waits until the file's *mark*, a digest of its users, is on disk (node/acl_users_file.h).
+ * job has ended (node/config_file_background_io.h).  The answer to ACL LOAD, ACL SAVE or CONFIG
+ * REWRITE then also waits until the node's reading of its logins is on disk (node/login_files.h).
  */
 #include "request/exec/admin/admin.h"
 
@@ -13,6 +13,7 @@
 #include "request/exec/admin/admin_internal.h"
 #include "request/exec/forward/forward.h"
 #include "services/host/host.h"
+#include "services/table.h"
 
 struct file_waiter {
     struct file_waiter *next;
@@ -24,7 +25,7 @@ struct file_waiter {
     uint32_t audit_id;
 };
 
-/* An ACL command's answer, held back until the ACL file's digest is on disk.  The holder of `taker`
+/* A command's answer, held back until the node's reading is on disk.  The holder of `taker`
  * owns this struct until the answer arrives, and dispatch->file_answers owns it afterwards. */
 struct file_answer {
     struct answer_taker taker;
@@ -35,7 +36,7 @@ struct file_answer {
     struct buffer resp;
 };
 
-/* ── answers that wait for the mark ──────────────────────────────────────────────────────────── */
+/* ── answers that wait for the reading ───────────────────────────────────────────────────────── */
 
 static void file_answer_free(struct file_answer *answer)
 {
@@ -57,7 +58,7 @@ static void take_answer(struct answer_taker *taker, struct slice resp)
 }
 
 /* Redirects the request's answer into a struct file_answer.  The answer may come from the cluster's
- * leader, which cannot know whether this node has saved its ACL file's digest. */
+ * leader, which cannot know whether this node has saved its reading. */
 static void intercept_answer(struct dispatch *dispatch, struct request *request)
 {
     struct file_answer *answer = mem_alloc(sizeof(*answer));
@@ -130,7 +131,8 @@ bool admin_files_resume(struct dispatch *dispatch)
     }
     admin_execute(dispatch, &request, &ctx);
     if (ctx.wait != COMMAND_WAIT_FILES) {
-        if (command_container(request.command)->id == COMMAND_ID_acl) {
+        if (command_container(request.command)->id == COMMAND_ID_acl ||
+            request.command->run == config_rewrite_command) {
             intercept_answer(dispatch, &request);
         }
         if (admin_conclude(dispatch, &request, &ctx, waiter->audit_id) == OUTCOME_REPLAN) {

@@ -18,6 +18,6 @@ enum outcome admin_conclude(struct dispatch *dispatch, struct request *request,
  * already. */
 [[nodiscard]] bool admin_files_keep(struct dispatch *dispatch, struct request *request,
                                     const struct command_caller *caller, uint32_t audit_id);
-/* Sends the held answers of ACL commands, if the ACL file's digest is on disk by now
- * (node/acl_users_file.h). */
+/* Sends the held answers of commands, if the node's reading of its logins is on disk by now
+ * (node/login_files.h). */
 void admin_files_answer(struct dispatch *dispatch);

@@ -1,0 +1,40 @@
+/*
+ * login_history.h — the lines that the cluster's logins have had lately, so that an edit of the
+ * nodes' files takes effect only once.
+ *
+ * The same edit arrives many times: from each node of a rolling restart, from a node that has
+ * crashed after sending it, and after a command that the operator has also written into the files.
+ * A repetition must not undo what was changed in between.  So the list of users remembers the
+ * digest of each new line (login_lines.h) with the revision that brought it, oldest first:
+ *
+ *   #had-user digest revision
+ *   #had-option digest revision
+ *
+ * Each part has its own bound, so that busy users do not push out a retired requirepass.  A command
+ * that deletes a user or leaves it off leaves no trace, since it is safer to lock a user out again
+ * than to pass over an edit that was meant to.
+ */
+#pragma once
+
+#include "base/limits.h"
+#include "services/acl/login_lines.h"
+
+struct acl_history {
+    uint32_t count;
+    struct acl_history_item {
+        uint64_t digest;
+        uint32_t revision;
+    } items[USER_HISTORY_MAX];
+};
+
+/* Reads the history of one part from a list of users. */
+void acl_history_read(struct acl_history *out, struct slice list, enum acl_part part);
+void acl_history_write(const struct acl_history *history, enum acl_part part, struct buffer *out);
+/* Returns the last revision that brought this digest, or 0 if none is remembered. */
+uint32_t acl_history_find(const struct acl_history *history, uint64_t digest);
+/* Returns the last revision that brought any of these lines, or 0. */
+uint32_t acl_history_find_lines(const struct acl_history *history, struct slice lines);
+void acl_history_add(struct acl_history *history, uint64_t digest, uint32_t revision);
+/* Adds the digest of each line, but of removals and users that are off only if `has_lockouts`. */
+void acl_history_add_lines(struct acl_history *history, struct slice lines, bool has_lockouts,
+                           uint32_t revision);
