@@ -131,16 +131,32 @@ static bool is_exposed(const struct config *config)
     return !is_local && !config->insecure;
 }
 
-static bool admits_strangers(const struct config *config, const struct acl_users *users)
+static bool needs_no_login(const struct config *config, const struct acl_users *users)
 {
     const struct acl_user *user = acl_users_default(users);
-    return is_exposed(config) && user->is_on && user->needs_no_password &&
+    return user->is_on && user->needs_no_password &&
            (users->is_complete || config->requirepass[0] == '\0') &&
-           config_has_tcp_clients(config) && !config_demands_certificates(config);
+           !config_demands_certificates(config);
 }
 
-/* Users or certificates must protect the client ports, and requirepass, cluster-secret or
- * certificates the cluster port. */
+static bool admits_strangers(const struct config *config, const struct acl_users *users)
+{
+    return is_exposed(config) && config_has_tcp_clients(config) && needs_no_login(config, users);
+}
+
+/* From cluster version 0.9 on the cluster port asks what the clients' ports ask, and before it only
+ * for requirepass.  A node that has yet to join admits nobody. */
+static bool lets_anybody_join(const struct node *node, const struct config *config,
+                              const struct acl_users *users)
+{
+    bool is_newcomer = config->seed[0] != '\0' && !cluster_has_id(&node->cluster);
+    bool asks_nothing = is_newcomer || has_feature(node, FEATURE_PROVED_JOINS)
+                            ? needs_no_login(config, users)
+                            : config->requirepass[0] == '\0';
+    return asks_nothing && config->cluster_secret[0] == '\0' &&
+           config_cluster_tls(config) != IO_TLS_YES;
+}
+
 bool node_is_guarded(const struct node *node, const struct config *config,
                      const struct acl_users *users, struct buffer *error)
 {
@@ -151,8 +167,7 @@ bool node_is_guarded(const struct node *node, const struct config *config,
                                   "it off, or set insecure yes");
         return false;
     }
-    if (is_exposed(config) && has_port && config->requirepass[0] == '\0' &&
-        config->cluster_secret[0] == '\0' && config_cluster_tls(config) != IO_TLS_YES) {
+    if (is_exposed(config) && has_port && lets_anybody_join(node, config, users)) {
         buffer_append_text(error, "other machines could join this cluster: set cluster-secret, "
                                   "requirepass or tls-cluster yes");
         return false;

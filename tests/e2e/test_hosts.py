@@ -234,10 +234,16 @@ class Guards(harness.TestCase):
             file.write(users)
 
     def test_no_start_with_an_open_door(self):
-        member = self.server("user default off", "--cluster-port", str(harness.free_port()))
+        member = self.server("user default off", "--cluster-port", str(harness.free_port()),
+                             "--initial-cluster-version", "0.8")
         for server, why in ((self.server("user ann on"), "no password"), (member, "could join")):
             self.assertRaisesRegex(RuntimeError, why, server.start)
             server.stop()
+
+    def test_a_files_password_guards_the_cluster_port_too(self):
+        member = self.server("user default on >word ~* &* +@all",
+                             "--cluster-port", str(harness.free_port()))
+        self.assertRegex(member.start().command("PING"), b"^-NOAUTH")
 
     def test_no_command_opens_one(self):
         server = self.server("", "--requirepass", "word").start()

@@ -10,6 +10,7 @@
 #include "io/io.h"
 #include "network/peer/peers.h"
 #include "services/acl/acl.h"
+#include "services/acl/passwords_legacy.h"
 
 /* ── what a member accepts ───────────────────────────────────────────────────────────────────── */
 
