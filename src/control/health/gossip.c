@@ -306,7 +306,7 @@ static void packet_take(struct cluster *cluster, struct slice sealed, const stru
     if (!gossip_seal_open(gossip->seal, sealed, &packet) &&
         (gossip->seal_also == NULL || !gossip_seal_open(gossip->seal_also, sealed, &packet))) {
         gossip->dropped_key++;
-        drop_log(cluster, LOG_WARN, "sealed with another key (cluster-secret)", event);
+        drop_log(cluster, LOG_WARN, "sealed with another cluster-secret or cluster-key", event);
         return;
     }
     if (event != NULL && !io_hears(cluster->io, membership_packet_from(packet))) {

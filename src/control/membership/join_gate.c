@@ -24,8 +24,8 @@ enum {
 };
 
 #define REMEDIES                                                                                   \
-    "give the joining node the password of `default` (requirepass, or >password in its users) or " \
-    "of a user with all rights; or give all nodes a cluster-secret or tls-cluster"
+    "a joining node needs the password of `default` as requirepass, or a `user` line with the "    \
+    ">password (no hash) of a user with all rights; or set cluster-secret or tls-cluster"
 
 enum caller_state { CALLER_NEW, CALLER_DELAYED, CALLER_CHALLENGED, CALLER_PROVED, CALLER_DONE };
 
@@ -173,7 +173,7 @@ static bool request_open(struct cluster *cluster, struct caller *caller, struct 
 {
     if (caller->state == CALLER_NEW && !join_is_open(cluster) &&
         !join_is_certified(cluster, caller->link)) {
-        deny(cluster, caller, "the cluster is not open: " REMEDIES);
+        deny(cluster, caller, "no password: " REMEDIES);
         return false;
     }
     if (!join_unseal(&caller->session, JOIN_SEALS_ASK, sealed, out)) {

@@ -14,20 +14,23 @@
 
 /* ── what a member accepts ───────────────────────────────────────────────────────────────────── */
 
-static bool needs_no_password(const struct acl *acl)
+/* The users of a node that has yet to join do not include its requirepass. */
+static bool needs_no_password(const struct cluster *cluster)
 {
-    return acl_is_open(acl) && acl_user_is_unrestricted(acl->default_user);
+    const struct acl *acl = cluster->acl;
+    return acl_is_open(acl) && acl_user_is_unrestricted(acl->default_user) &&
+           (acl->users.is_complete || cluster->config->requirepass[0] == '\0');
 }
 
 bool join_is_open(const struct cluster *cluster)
 {
-    return needs_no_password(cluster->acl) && !config_demands_certificates(cluster->config);
+    return needs_no_password(cluster) && !config_demands_certificates(cluster->config);
 }
 
 bool join_is_certified(const struct cluster *cluster, uint64_t link)
 {
     return peers_is_encrypted(cluster->peers, link) &&
-           (config_cluster_tls(cluster->config) != IO_TLS_NO || needs_no_password(cluster->acl));
+           (config_cluster_tls(cluster->config) != IO_TLS_NO || needs_no_password(cluster));
 }
 
 /* Returns the user if its passwords admit a node, and otherwise NULL. */

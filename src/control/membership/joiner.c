@@ -314,11 +314,8 @@ static uint32_t login_choose(const struct cluster *cluster, struct join_login *o
     struct join_login logins[1 + JOIN_PASSWORDS_MAX] = { { slice_from(""), slice_from("") } };
     uint32_t count =
         join_logins_list(cluster, buffer_slice(&cluster->joiner->passwords), logins + 1);
-    bool needs_none =
-        cluster->meta.is_clustered
-            ? join_is_open(cluster)
-            : count == 0 || (join_is_open(cluster) && cluster->config->requirepass[0] == '\0');
-    needs_none |= join_is_certified(cluster, cluster->joiner->link);
+    bool needs_none = join_is_open(cluster) || join_is_certified(cluster, cluster->joiner->link) ||
+                      (count == 0 && !cluster->meta.is_clustered);
     count += needs_none;
     *out = logins[count > 0 ? !needs_none + cluster->joiner->login % count : 0];
     return count;

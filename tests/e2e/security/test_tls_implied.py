@@ -160,6 +160,7 @@ class NewCluster(Case):
             nodes[2].start(wait=False)
             await_line(nodes[2], "event=joined")
             self.assertNotIn("event=joined", nodes[1].log())
+            self.assertNotIn("event=join_refused node=n3", nodes[0].log())
             cluster.await_true("both trust certificates", lambda: str(first.command(
                 "CONFIG", "SET", "tls-cluster", "yes", "ON", "ALL")).count("OK") == 2)
             await_line(nodes[1], "event=joined")
