@@ -78,6 +78,10 @@ BY_HAND = {
     "tdigest.trimmed_mean": "KEY 0.1 0.9",
     "ts.createrule": "KEY compaction AGGREGATION sum 10",
     "ts.deleterule": "KEY compaction",
+    "ts.mget": "FILTER a=1",
+    "ts.mrange": "- + FILTER a=1",
+    "ts.mrevrange": "- + FILTER a=1",
+    "ts.queryindex": "a=1",
     "xcfgset": "KEY IDMP-DURATION 10",
     "xgroup|create": "KEY new 0",
     "xsetid": "KEY 9-0",
@@ -183,7 +187,9 @@ class Groups(harness.TestCase):
             self.assertIsInstance(replies[-1], list, name)
             are_good += [not isinstance(reply, wire.Error) for reply in replies[-1][1:]]
             never_good += [] if any(are_good) else [name]
-        self.assertEqual(never_good, [], "these need their arguments in BY_HAND")
+        # With several groups, a script or a transaction that writes cannot query by labels.
+        self.assertEqual(never_good, ["ts.mget", "ts.mrange", "ts.mrevrange", "ts.queryindex"],
+                         "any others need their arguments in BY_HAND")
         self.assertEqual([node.command("PING") for node in self.nodes.nodes], ["PONG"] * 3)
 
 
