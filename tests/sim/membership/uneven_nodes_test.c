@@ -181,6 +181,7 @@ TEST(force_overrides_a_refusal_and_ends_with_its_moves)
     for (uint32_t i = 0; i < ARRAY_COUNT(commands); i++) {
         struct sized sized = filled(4, 75, split);
         CHECK(begins(sized_ask(&sized, "%s", commands[i]), "+OK"));
+        many_wait(sized.many, 20); /* the answer may come before this node has applied the change */
         CHECK(cluster_on(sized.many->machines[0])->members.is_forced);
         many_wait(sized.many, 10000);
         many_settle(sized.many, 4);

@@ -321,6 +321,7 @@ TEST(a_deletion_stays_behind_a_write_that_is_under_way)
         struct machine *asked = i < 2 ? nodes.leader : nodes.first;
         wait_ms(&nodes, 5000); /* replicas pause while they compare what was written */
         struct sim_client *gone = sim_client_connect(nodes.world, asked->node, PORT, NULL);
+        wait_ms(&nodes, 20); /* until it is connected */
         CHECK(says(nodes.first, "FAULT DISK DELAY 300", "+OK"));
         CHECK(says(nodes.second, "FAULT DISK DELAY 300", "+OK"));
         CHECK_EQ(sim_client_send(gone, slice_from("SET k v\r\n")), 9);

@@ -191,14 +191,19 @@ TEST(the_client_of_a_sync_may_leave_while_all_groups_are_being_locked)
     struct scene scene = scene_new(35);
     const struct list *batches = &scene.coordinator->minidb->cluster.txns->batches;
     CHECK(begins(request(&scene, scene.coordinator, "REPLCONF rdb-only 1", 100), "+OK"));
+    (void)request(&scene, scene.coordinator, "SYNC", 0);
+    /* The node first asks each group whether the copy can be whole. */
+    for (uint32_t ms = 0; ms < 100 && list_is_empty(batches); ms++) {
+        wait_ms(&scene.nodes, 1);
+    }
     sim_net_clog(scene.nodes.world, scene.coordinator->node, scene.part->node, 100 * (uint64_t)MS);
-    (void)request(&scene, scene.coordinator, "SYNC", 20);
+    sim_net_clog(scene.nodes.world, scene.part->node, scene.coordinator->node, 100 * (uint64_t)MS);
     sim_client_close(scene.coordinator->client);
     scene.coordinator->client =
         sim_client_connect(scene.nodes.world, scene.coordinator->node, PORT, NULL);
     wait_ms(&scene.nodes, 20);
-    CHECK(!list_is_empty(batches));
-    CHECK(OWNER_OF(batches->next, struct batch, in_list)->running->record->conn == NULL);
+    CHECK(!list_is_empty(batches) &&
+          OWNER_OF(batches->next, struct batch, in_list)->running->record->conn == NULL);
     check_both(&scene, 0);
     several_free(&scene.nodes);
 }
