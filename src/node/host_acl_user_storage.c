@@ -8,6 +8,7 @@
 #include "config/config.h"
 #include "config/config_tls.h"
 #include "config/config_unix_socket.h"
+#include "control/membership/login_survey.h"
 #include "io/io.h"
 #include "io/log.h"
 #include "meta/user_list.h"
@@ -157,10 +158,18 @@ static bool lets_anybody_join(const struct node *node, const struct config *conf
            config_cluster_tls(config) != IO_TLS_YES;
 }
 
+static const char lone_second[] = "requirepass-also cannot be used alone: set requirepass, too";
+
 bool node_is_guarded(const struct node *node, const struct config *config,
                      const struct acl_users *users, struct buffer *error)
 {
     bool has_port = config_wants_cluster(config) || node->cluster.meta.is_clustered;
+    /* From cluster version 0.9 on, the first password need not be among this node's options. */
+    if (config->requirepass_also[0] != '\0' && config->requirepass[0] == '\0' &&
+        !has_feature(node, FEATURE_CLUSTER_LOGINS)) {
+        buffer_append_text(error, lone_second);
+        return false;
+    }
     if (admits_strangers(config, users)) {
         buffer_append_text(error, "other machines can reach this node, and the user `default` "
                                   "would need no password: give it one, as by requirepass, switch "
@@ -419,6 +428,15 @@ static enum host_change users_store(struct node *node, const struct acl_users *u
                                     struct buffer *error)
 {
     CLEANUP(buffer_free) struct buffer text = { 0 };
+    /* The first change after the upgrade gives this node's logins to all (users_legacy.h). */
+    if (users->is_complete && !node->are_users_complete && !login_survey_agrees(&node->cluster) &&
+        !acl_edit_sets_password(edit)) {
+        if (!login_survey_advise(&node->cluster, error)) {
+            return HOST_CHANGE_BUSY;
+        }
+        buffer_append_text(error, "or end the upgrade with CONFIG SET requirepass");
+        return HOST_CHANGE_REFUSED;
+    }
     if (!node_is_guarded(node, node->config, users, error) ||
         !text_make(node, users, edit, news, &text, error)) {
         return HOST_CHANGE_REFUSED;
@@ -467,6 +485,10 @@ static bool host_users_allows(struct host *host, const struct acl_edit *edit, st
     const struct node *node = host->node;
     CLEANUP(acl_lines_free) struct acl_lines news = { 0 };
     CLEANUP(acl_users_free) struct acl_users users = { .count = 0 };
+    if (acl_edit_sets_only_second(edit) && acl_is_open(host->acl)) {
+        buffer_append_text(error, lone_second);
+        return false;
+    }
     return edit_try(host, edit, &news, &users, error) &&
            node_is_guarded(node, node->config, &users, error);
 }

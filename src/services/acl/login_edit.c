@@ -7,6 +7,9 @@
 #include "services/acl/default_user_passwords.h"
 #include "services/acl/login_history.h"
 
+#define FIRST_HEAD "#option requirepass"
+#define SECOND_HEAD "#option requirepass-also"
+
 void acl_edit_encode(const struct acl_edit *edit, struct buffer *out)
 {
     buffer_append_varint(out, edit->kind);
@@ -33,6 +36,17 @@ bool acl_edit_decode(struct slice bytes, struct acl_edit *out)
     return !wire.has_failed && wire.left.size == 0;
 }
 
+bool acl_edit_sets_password(const struct acl_edit *edit)
+{
+    return edit != NULL && edit->kind == ACL_EDIT_CONFIG &&
+           slice_begins(edit->lines[ACL_PART_OPTIONS], FIRST_HEAD " ");
+}
+
+bool acl_edit_sets_only_second(const struct acl_edit *edit)
+{
+    return slice_begins(edit->lines[ACL_PART_OPTIONS], SECOND_HEAD " ");
+}
+
 /* ── news ────────────────────────────────────────────────────────────────────────────────────── */
 
 static void unseen_append(const struct acl_edit *edit, struct slice list, enum acl_part part,
@@ -48,10 +62,49 @@ static void unseen_append(const struct acl_edit *edit, struct slice list, enum a
         return;
     }
     for (struct slice line; acl_line_next(&lines, &line);) {
-        if (acl_history_find(&history, acl_line_digest(line)) <= since) {
+        if (!acl_history_has_had(&history, line, since)) {
             acl_line_append(out, line);
         }
     }
+}
+
+/* Returns the first line that begins with `prefix`, or an empty one. */
+static struct slice line_find(struct slice text, const char *prefix)
+{
+    struct slice line;
+    text = acl_lines_with(text, prefix);
+    (void)acl_line_next(&text, &line);
+    return line;
+}
+
+/* Returns true if the list has this line of requirepass, and waits for the last step of the change
+ * that brought it.  Its requirepass-also then came with that line, or was requirepass before.  Any
+ * other begins the next change. */
+static bool awaits_last_step(struct slice list, struct slice first)
+{
+    struct slice second = line_find(list, SECOND_HEAD " ");
+    if (second.size == 0 || !slice_equal(first, line_find(list, FIRST_HEAD " "))) {
+        return false;
+    }
+    CLEANUP(buffer_free) struct buffer as_first = { 0 };
+    buffer_append_text(&as_first, FIRST_HEAD);
+    buffer_append(&as_first, second.data + strlen(SECOND_HEAD), second.size - strlen(SECOND_HEAD));
+    struct acl_history history;
+    acl_history_read(&history, list, ACL_PART_OPTIONS);
+    uint32_t revision = acl_history_find_lines(&history, first);
+    return acl_history_find_lines(&history, slice_from(SECOND_HEAD)) < revision &&
+           (acl_history_find_lines(&history, second) == revision ||
+            acl_history_has_had(&history, buffer_slice(&as_first), 0));
+}
+
+/* Files that have got another requirepass, and have no requirepass-also, end the cluster's.  They
+ * may never have had it, because a command can have set it. */
+static bool ends_second(const struct acl_edit *edit, struct slice list, struct slice news)
+{
+    struct slice first = line_find(edit->lines[ACL_PART_OPTIONS], FIRST_HEAD " ");
+    return first.size > 0 && line_find(edit->own_options, SECOND_HEAD).size == 0 &&
+           line_find(news, SECOND_HEAD).size == 0 &&
+           (news.size > 0 || awaits_last_step(list, first));
 }
 
 void acl_edit_news(const struct acl_edit *edit, struct slice list, struct acl_lines *out)
@@ -72,6 +125,9 @@ void acl_edit_news(const struct acl_edit *edit, struct slice list, struct acl_li
         buffer_append_slice(options, edit->own_options);
     } else {
         unseen_append(edit, list, ACL_PART_OPTIONS, options);
+        if (ends_second(edit, list, buffer_slice(options))) {
+            acl_line_append(options, slice_from(SECOND_HEAD));
+        }
     }
 }
 
@@ -94,6 +150,16 @@ static struct slice lines_patch(struct slice lines, struct slice changes, struct
     return of_default;
 }
 
+static bool has_new_password(const struct acl_user *user, const struct acl_words *before)
+{
+    for (uint32_t i = 0; i < user->passwords.count; i++) {
+        if (acl_words_find(before, acl_word_text(&user->passwords.items[i])) == NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Completes the passwords of `user`, which so far has those of its line.  `change` is what the news
  * say of that line. */
 static bool passwords_change(const struct acl_edit *edit, struct slice change, struct slice options,
@@ -102,15 +168,15 @@ static bool passwords_change(const struct acl_edit *edit, struct slice change, s
     if (acl_line_is_removal(change)) {
         acl_words_clear(&user->passwords);
     }
-    /* Where the files have no requirepass, a new line names all passwords that are meant. */
-    if (change.size == 0 || user->passwords.count == 0 || edit->own_options.size > 0) {
+    /* Where the files have no requirepass, a line with a new password names all that are meant. */
+    if (edit->own_options.size > 0 || !has_new_password(user, before)) {
         acl_passwords_add(user, before, ~(uint32_t)ACL_PASSWORD_BY_RULE);
     }
     if (!acl_options_change(user, options, edit->own_default)) {
         return false;
     }
     if (user->passwords.count == 0 && before->count > 0) {
-        if (edit->kind == ACL_EDIT_CONFIG && slice_begins(options, "#option requirepass\n")) {
+        if (edit->kind == ACL_EDIT_CONFIG && slice_begins(options, FIRST_HEAD "\n")) {
             user->needs_no_password = true;
         } else {
             acl_passwords_add(user, before, UINT32_MAX);
@@ -149,9 +215,13 @@ void acl_edit_remember(const struct acl_edit *edit, const struct acl_lines *news
     for (enum acl_part part = 0; part < ACL_PARTS; part++) {
         CLEANUP(buffer_free) struct buffer changes = { 0 };
         struct acl_history history;
+        struct slice old_lines = acl_lines_part(before, part);
+        struct slice new_lines = acl_lines_part(buffer_slice(text), part);
         acl_history_read(&history, before, part);
-        acl_lines_diff(acl_lines_part(before, part), acl_lines_part(buffer_slice(text), part),
-                       &changes);
+        if (edit == NULL || edit->kind != ACL_EDIT_FILES) {
+            acl_history_add_ends(&history, old_lines, new_lines, revision);
+        }
+        acl_lines_diff(old_lines, new_lines, &changes);
         acl_history_add_lines(&history, buffer_slice(&changes), /* has_lockouts= */ false,
                               revision);
         if (edit != NULL) {

@@ -48,6 +48,11 @@ void acl_edit_encode(const struct acl_edit *edit, struct buffer *out);
 /* Decodes untrusted bytes, into which *out then points.  Returns false if they are malformed. */
 [[nodiscard]] bool acl_edit_decode(struct slice bytes, struct acl_edit *out);
 
+/* Returns true if the edit, which may be NULL, is a CONFIG SET that gives requirepass a value. */
+bool acl_edit_sets_password(const struct acl_edit *edit);
+/* Returns true if the edit gives requirepass-also a value, and says nothing of requirepass. */
+bool acl_edit_sets_only_second(const struct acl_edit *edit);
+
 /* Appends the lines of the edit that take effect on this list of users. */
 void acl_edit_news(const struct acl_edit *edit, struct slice list, struct acl_lines *out);
 /* Makes the users that result from `before` and the news.  Only CONFIG SET can take the last

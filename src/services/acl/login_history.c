@@ -59,6 +59,12 @@ uint32_t acl_history_find_lines(const struct acl_history *history, struct slice 
     return last;
 }
 
+bool acl_history_has_had(const struct acl_history *history, struct slice line, uint32_t since)
+{
+    uint64_t digest = acl_line_digest(line);
+    return acl_history_find(history, digest) > since || acl_history_find(history, ~digest) > since;
+}
+
 void acl_history_add(struct acl_history *history, uint64_t digest, uint32_t revision)
 {
     uint32_t at = place_of(history, digest);
@@ -84,6 +90,20 @@ void acl_history_add_lines(struct acl_history *history, struct slice lines, bool
     for (struct slice line; added < USER_HISTORY_MAX && acl_line_next(&lines, &line);) {
         if (has_lockouts || !locks_out(line)) {
             acl_history_add(history, acl_line_digest(line), revision);
+            added++;
+        }
+    }
+}
+
+void acl_history_add_ends(struct acl_history *history, struct slice before, struct slice after,
+                          uint32_t revision)
+{
+    uint32_t added = 0;
+    for (struct acl_line_pair pair;
+         added < USER_HISTORY_MAX && acl_line_pair_next(&before, &after, &pair);) {
+        if (pair.before.size > 0 && !slice_equal(pair.before, pair.after) &&
+            !locks_out(pair.before)) {
+            acl_history_add(history, ~acl_line_digest(pair.before), revision);
             added++;
         }
     }

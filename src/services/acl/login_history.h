@@ -10,8 +10,12 @@
  *   #had-user digest revision
  *   #had-option digest revision
  *
+ * It also remembers when a command has replaced or removed a line, under the complement of the
+ * digest.  The ends that a node's files cause are left out, because a node that has crashed in its
+ * edit could not take that back otherwise.
+ *
  * Each part has its own bound, so that busy users do not push out a retired requirepass.  A command
- * that deletes a user or leaves it off leaves no trace, since it is safer to lock a user out again
+ * that deletes a user or leaves it off brings no line, since it is safer to lock a user out again
  * than to pass over an edit that was meant to.
  */
 #pragma once
@@ -34,7 +38,12 @@ void acl_history_write(const struct acl_history *history, enum acl_part part, st
 uint32_t acl_history_find(const struct acl_history *history, uint64_t digest);
 /* Returns the last revision that brought any of these lines, or 0. */
 uint32_t acl_history_find_lines(const struct acl_history *history, struct slice lines);
+/* Returns true if the line has come, or a command has ended it, after this revision. */
+bool acl_history_has_had(const struct acl_history *history, struct slice line, uint32_t since);
 void acl_history_add(struct acl_history *history, uint64_t digest, uint32_t revision);
 /* Adds the digest of each line, but of removals and users that are off only if `has_lockouts`. */
 void acl_history_add_lines(struct acl_history *history, struct slice lines, bool has_lockouts,
                            uint32_t revision);
+/* Adds the end of each line of `before` that `after` lacks, apart from users that were off. */
+void acl_history_add_ends(struct acl_history *history, struct slice before, struct slice after,
+                          uint32_t revision);

@@ -85,6 +85,12 @@ class Passwords(Case):
             self.restart("requirepass old\n")
             self.takes(default="old")
 
+    def test_a_rewritten_file_with_only_the_second_password_starts(self):
+        self.start("requirepass old\nrequirepass-also new\n")
+        self.send("CONFIG SET requirepass ", "CONFIG REWRITE")
+        self.restart()
+        self.takes(default="new")
+
     def test_a_flag_or_variable_that_overrides_the_rewritten_file_is_no_edit(self):
         for options, env in (((), {"MINIDB_REQUIREPASS": "old"}), (("--requirepass", "old"), {})):
             self.start("hz 11\n", *options, env=env)

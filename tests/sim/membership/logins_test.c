@@ -179,6 +179,63 @@ TEST(three_steps_by_restarts_are_not_undone_by_a_node_that_takes_them_late)
     end(many);
 }
 
+#define DONE(many, at, ...) CHECK(begins(ASK(admin(many, at), __VA_ARGS__), "+OK"))
+
+TEST(a_restart_takes_the_third_step_after_two_by_command)
+{
+    for (int is_split = 0; is_split < 2; is_split++) {
+        struct many *many = many_new(16, 3, OPTIONS("requirepass", "old"));
+        DONE(many, 0, "CONFIG", "SET", "requirepass-also", "new");
+        restart_with(many, 1, "old", "");
+        CHECK(all_take(many, "default", "old new"));
+        if (is_split) {
+            DONE(many, 0, "CONFIG", "SET", "requirepass", "new");
+            DONE(many, 0, "CONFIG", "SET", "requirepass-also", "old");
+        } else {
+            DONE(many, 0, "CONFIG", "SET", "requirepass", "new", "requirepass-also", "old");
+        }
+        restart_with(many, 0, "new", "");
+        CHECK(all_take(many, "default", "new"));
+        DONE(many, 0, "CONFIG", "SET", "requirepass-also", "old"); /* A client was forgotten. */
+        restart_with(many, 1, "new", "");
+        CHECK(all_take(many, "default", "old new"));
+        restart_with(many, 2, "newer", "");
+        CHECK(all_take(many, "default", "newer"));
+        end(many);
+    }
+}
+
+TEST(files_that_are_behind_end_no_second_password)
+{
+    struct many *many = many_new(17, 3, OPTIONS("requirepass", "old"));
+    DONE(many, 0, "CONFIG", "SET", "requirepass", "new");
+    DONE(many, 0, "CONFIG", "SET", "requirepass-also", "newer");
+    restart_with(many, 1, "new", "");
+    CHECK(all_take(many, "default", "new newer"));
+    DONE(many, 0, "CONFIG", "SET", "requirepass", "newer", "requirepass-also", "new");
+    restart_with(many, 2, "new", "");
+    CHECK(all_take(many, "default", "new newer"));
+    end(many);
+}
+
+TEST(a_second_password_stands_beside_the_clusters_first)
+{
+    struct many *many = many_new(18, 3, OPTIONS("hz", "10"));
+    CHECK(strstr(ASK(admin(many, 1), "CONFIG", "SET", "requirepass-also", "new"), "used alone"));
+    DONE(many, 0, "CONFIG", "SET", "requirepass", "old");
+    DONE(many, 1, "CONFIG", "SET", "requirepass-also", "new");
+    CHECK(all_take(many, "default", "old new"));
+    DONE(many, 1, "CONFIG", "SET", "requirepass", "");
+    CHECK(all_take(many, "default", "new"));
+    DONE(many, 2, "CONFIG", "SET", "requirepass-also", "old");
+    CHECK(all_take(many, "default", "old"));
+    end(many);
+    many = many_new(18, 3, OPTIONS("requirepass", "old", "initial-cluster-version", "0.8"));
+    DONE(many, 1, "CONFIG", "SET", "requirepass-also", "new");
+    CHECK(strstr(ASK(admin(many, 1), "CONFIG", "SET", "requirepass", ""), "used alone"));
+    end(many);
+}
+
 TEST(a_start_with_requirepass_closes_a_cluster_that_was_opened)
 {
     struct many *many = many_new(5, 3, OPTIONS("requirepass", "old"));
@@ -239,6 +296,40 @@ TEST(a_rolling_restart_makes_its_edit_once)
             restart(many, other);
         }
     }
+    end(many);
+}
+
+TEST(a_line_that_a_command_has_ended_does_not_come_back)
+{
+    file_create("user ann on >old\n");
+    struct many *many = many_new(19, 3, OPTIONS("aclfile", path));
+    DONE(many, 1, "ACL", "SETUSER", "bob", "on", ">old");
+    DONE(many, 1, "ACL", "SETUSER", "cy", "on", ">old");
+    file_write("user ann on >new\n");
+    restart(many, 0);
+    file_write("user ann on >new\nuser bob on >old\nuser cy on >old\n");
+    CHECK(begins(ASK(admin(many, 1), "ACL", "DELUSER", "bob"), ":1"));
+    DONE(many, 1, "ACL", "SETUSER", "cy", "resetpass", ">new");
+    restart(many, 0);
+    CHECK(all_take(many, "bob", "") && all_take(many, "cy", "new"));
+    DONE(many, 0, "ACL", "LOAD");
+    CHECK(all_take(many, "bob", "old") && all_take(many, "cy", "old"));
+    end(many);
+}
+
+TEST(a_saved_file_that_gets_other_rights_keeps_the_password_of_the_option)
+{
+    file_create(before);
+    struct many *many = many_new(20, 3, OPTIONS("aclfile", path));
+    DONE(many, 0, "CONFIG", "SET", "requirepass", "old");
+    DONE(many, 0, "ACL", "SETUSER", "default", ">new");
+    DONE(many, 0, "ACL", "SAVE");
+    file_write("user default on >new ~* &* +@all -flushall\n");
+    DONE(many, 0, "ACL", "LOAD");
+    CHECK(all_take(many, "default", "old new"));
+    file_write("user default on >newer ~* &* +@all\n");
+    DONE(many, 0, "ACL", "LOAD");
+    CHECK(all_take(many, "default", "newer"));
     end(many);
 }
 
@@ -477,6 +568,9 @@ TEST(a_leader_that_lost_its_password_during_the_upgrade_does_not_open_the_others
     CHECK_EQ(upgrade_propose(cluster_on(leader)), UPGRADE_PROPOSED); /* as if decided before */
     many_wait(many, 5000);
     CHECK_EQ(version_of(many), VERSION_0_9);
+    CHECK(strstr(ASK(admin(many, at), "ACL", "SETUSER", "ann", "on"), "same users"));
+    CHECK(strstr(ASK(admin(many, (at + 1) % 3), "ACL", "DELUSER", "ann"), "same users"));
+    CHECK(strstr(ASK(admin(many, at), "CONFIG", "SET", "requirepass-also", ""), "same users"));
     CHECK_EQ(strcmp(valid(many->machines[(at + 1) % 3], "default"), "old"), 0);
     CHECK(begins(ASK(admin(many, at), "CONFIG", "SET", "requirepass", "new"), "+OK"));
     CHECK(all_take(many, "default", "new"));
