@@ -151,6 +151,20 @@ class Rendering(harness.TestCase):
         self.assert_is_patient(hook)
         self.assertEqual(run_with_stub("3 1000 0", hook), 1)
 
+    def test_the_stop_hook_logs_in_with_the_old_password_or_the_new(self):
+        pod = self.objects("--set", "existingSecret=s")["StatefulSet", ""]["spec"]["template"]
+        container, = pod["spec"]["containers"]
+        volume, = (one["name"] for one in pod["spec"]["volumes"]
+                   if one.get("secret", {}).get("secretName") == "s")
+        folder, = (one["mountPath"] for one in container["volumeMounts"] if one["name"] == volume)
+        for valid in ("", f"{folder}/password"):
+            login = ('eval "logged-in-$(declare -f minidb-cli)"\n'
+                     f'minidb-cli() {{ [[ $MINIDB_PASSWORD_FILE == "{valid}" ]] && '
+                     'logged-in-minidb-cli "$@"; }\n')
+            hook = login + container["lifecycle"]["preStop"]["exec"]["command"][-1]
+            self.assertEqual([run_with_stub(phases, hook) for phases in ("3 200 0", "1 200 0")],
+                             [0, 1])
+
     def test_so_does_the_job_before_an_update(self):
         self.assert_is_patient(f"source {shlex.quote(SHRINK)} 3 db")
 

@@ -149,9 +149,11 @@ spec:
                     sleep {{ $pause }}
                     {{- if $wait }}
                     give_up=$((SECONDS + {{ $wait }}))
-                    until minidb-cli safe-to-stop "$POD" {{ include "minidb.cliTls" . }}; do
+                    check() { minidb-cli safe-to-stop "$POD" {{ include "minidb.cliTls" . }}; }
+                    # The cluster has the password of this pod's start, or the Secret's present one.
+                    until check || { first=$?; MINIDB_PASSWORD_FILE=/run/minidb-login/password check; }; do
                       # Status 3: only search indexes hold it up.
-                      (($? != 3)) || give_up=$((SECONDS + {{ $wait }}))
+                      (($? != 3 && first != 3)) || give_up=$((SECONDS + {{ $wait }}))
                       ((SECONDS < give_up && SECONDS < {{ add $pause $wait $indexWait }})) || exit 1
                       sleep 1
                     done
@@ -160,6 +162,7 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: pod, mountPath: /run/pod}
+            - {name: minidb-login, mountPath: /run/minidb-login, readOnly: true}
             {{- if $tls.secret }}
             - {name: tls, mountPath: /run/tls, readOnly: true}
             {{- end }}
@@ -167,6 +170,8 @@ spec:
         {{- include "minidb.items" .Values.sidecars | indent 8 }}
       volumes:
         - {name: pod, emptyDir: {}}
+        - name: minidb-login
+          secret: {secretName: {{ include "minidb.secret" . | quote }}, items: [{key: password, path: password}]}
         {{- with $tls.secret }}
         - {name: tls, secret: {secretName: {{ quote . }}}}
         {{- end }}
