@@ -62,7 +62,9 @@ static void unseen_append(const struct acl_edit *edit, struct slice list, enum a
         return;
     }
     for (struct slice line; acl_line_next(&lines, &line);) {
-        if (!acl_history_has_had(&history, line, since)) {
+        /* A password that a command has ended may have leaked, and old files may return. */
+        bool is_retired = part == ACL_PART_OPTIONS && acl_history_is_retired(&history, line);
+        if (!is_retired && !acl_history_has_had(&history, line, since)) {
             acl_line_append(out, line);
         }
     }

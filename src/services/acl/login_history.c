@@ -65,6 +65,12 @@ bool acl_history_has_had(const struct acl_history *history, struct slice line, u
     return acl_history_find(history, digest) > since || acl_history_find(history, ~digest) > since;
 }
 
+bool acl_history_is_retired(const struct acl_history *history, struct slice line)
+{
+    uint64_t digest = acl_line_digest(line);
+    return acl_history_find(history, ~digest) > acl_history_find(history, digest);
+}
+
 void acl_history_add(struct acl_history *history, uint64_t digest, uint32_t revision)
 {
     uint32_t at = place_of(history, digest);

@@ -40,6 +40,8 @@ uint32_t acl_history_find(const struct acl_history *history, uint64_t digest);
 uint32_t acl_history_find_lines(const struct acl_history *history, struct slice lines);
 /* Returns true if the line has come, or a command has ended it, after this revision. */
 bool acl_history_has_had(const struct acl_history *history, struct slice line, uint32_t since);
+/* Returns true if a command has ended the line, and it has not come since. */
+bool acl_history_is_retired(const struct acl_history *history, struct slice line);
 void acl_history_add(struct acl_history *history, uint64_t digest, uint32_t revision);
 /* Adds the digest of each line, but of removals and users that are off only if `has_lockouts`. */
 void acl_history_add_lines(struct acl_history *history, struct slice lines, bool has_lockouts,

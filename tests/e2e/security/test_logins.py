@@ -82,8 +82,9 @@ class Passwords(Case):
             self.send("CONFIG SET requirepass new requirepass-also newer", "CONFIG REWRITE")
             self.restart("requirepass new\n")
             self.takes(default="new")
-            self.restart("requirepass old\n")
-            self.takes(default="old")
+        for line in "requirepass newer\n", "requirepass old\n":  # a command has ended "old"
+            self.restart(line)
+            self.takes(default="newer")
 
     def test_a_rewritten_file_with_only_the_second_password_starts(self):
         self.start("requirepass old\nrequirepass-also new\n")

@@ -126,6 +126,19 @@ TEST(a_password_that_any_node_sets_holds_at_all_and_for_good)
     }
 }
 
+TEST(no_file_brings_back_a_password_that_a_command_has_ended)
+{
+    struct many *many = many_new(1, 3, OPTIONS("requirepass", "old"));
+    CHECK(begins(ASK(admin(many, 0), "CONFIG", "SET", "requirepass", "new"), "+OK"));
+    restart_with(many, 1, "newer", "");
+    CHECK(all_take(many, "default", "newer"));
+    restart_with(many, 1, "old", "");
+    CHECK(all_take(many, "default", "newer"));
+    CHECK(begins(ASK(admin(many, 0), "CONFIG", "SET", "requirepass", "old"), "+OK"));
+    CHECK(all_take(many, "default", "old"));
+    end(many);
+}
+
 TEST(a_password_is_not_confirmed_without_a_majority)
 {
     struct many *many = many_new(2, 3, OPTIONS("requirepass", "old"));
