@@ -5,6 +5,7 @@ tests/released has them, and says how they came about."""
 import glob
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -142,7 +143,9 @@ class Cluster(DirectoryCase):
     def opens(self, name: str) -> None:
         self.runs_twice(self.members(name), self.contents[name])
 
-    def runs_twice(self, nodes: cluster.Cluster, was: dict) -> None:
+    def runs_twice(self, nodes: cluster.Cluster, was: dict, unsynced: int = 0) -> None:
+        """The node with the number `unsynced` was killed with `appendfsync no`.  After another
+        boot of the machine, it has to reckon with a power loss."""
         for options in (MOVED, ()):
             self.start(nodes, *was["options"], *options)
             self.is_whole(nodes, was)
@@ -151,7 +154,11 @@ class Cluster(DirectoryCase):
             self.assertEqual(cluster.ask_until(nodes, "CLUSTER", "UPGRADE"), "OK")
             for node in nodes.nodes:
                 self.assertEqual(node.stop(), 0, node.log()[-3000:])
-                self.check_log(node.log())
+                log = node.log()
+                if node.number == unsynced:
+                    log = re.sub(r"event=replicas_suspect \S+ lost_records=0 power_loss=true",
+                                 "", log)
+                self.check_log(log)
 
     def is_whole(self, nodes: cluster.Cluster, was: dict) -> None:
         members = nodes[0].json({"type": "CLUSTER", "command": "NODES"})["data"]
@@ -402,7 +409,7 @@ class ClusterOfTheEighth(ClusterOfTheSeventh):
         self.assertEqual(nodes[0].asked("NODES")[3]["membership"], "UNDERSIZED")
         self.assertTrue(nodes[0].asked("MIGRATE STATUS")["forced"])
         self.assertEqual(nodes[0].stop(), 0)
-        self.runs_twice(nodes, was)
+        self.runs_twice(nodes, was, unsynced=3)
 
 
 class CopiesOfTheEighth(CopiesOfTheSeventh):
