@@ -220,8 +220,13 @@ void acl_edit_remember(const struct acl_edit *edit, const struct acl_lines *news
         struct slice old_lines = acl_lines_part(before, part);
         struct slice new_lines = acl_lines_part(buffer_slice(text), part);
         acl_history_read(&history, before, part);
-        if (edit == NULL || edit->kind != ACL_EDIT_FILES) {
+        bool is_command = edit == NULL || edit->kind != ACL_EDIT_FILES;
+        if (is_command) {
             acl_history_add_ends(&history, old_lines, new_lines, revision);
+        }
+        if (part == ACL_PART_OPTIONS) {
+            acl_history_retire(&history, is_command ? old_lines : slice_from(""), revision);
+            acl_history_reinstate(&history, new_lines);
         }
         acl_lines_diff(old_lines, new_lines, &changes);
         acl_history_add_lines(&history, buffer_slice(&changes), /* has_lockouts= */ false,

@@ -65,21 +65,31 @@ bool acl_history_has_had(const struct acl_history *history, struct slice line, u
     return acl_history_find(history, digest) > since || acl_history_find(history, ~digest) > since;
 }
 
-bool acl_history_is_retired(const struct acl_history *history, struct slice line)
+/* Returns the digest of the password in an option's line, which is the same for both options. */
+static uint64_t password_digest(struct slice line)
 {
-    uint64_t digest = acl_line_digest(line);
-    return acl_history_find(history, ~digest) > acl_history_find(history, digest);
+    size_t at = acl_line_head(line).size;
+    return acl_line_digest(slice_make(line.data + at, line.size - at));
 }
 
-void acl_history_add(struct acl_history *history, uint64_t digest, uint32_t revision)
+bool acl_history_is_retired(const struct acl_history *history, struct slice line)
 {
-    uint32_t at = place_of(history, digest);
-    at = at == USER_HISTORY_MAX ? 0 : at;
+    return acl_history_find(history, password_digest(line)) > 0;
+}
+
+static void place_clear(struct acl_history *history, uint32_t at)
+{
     if (at < history->count) {
         history->count--;
         memmove(history->items + at, history->items + at + 1,
                 (history->count - at) * sizeof(*history->items));
     }
+}
+
+void acl_history_add(struct acl_history *history, uint64_t digest, uint32_t revision)
+{
+    uint32_t at = place_of(history, digest);
+    place_clear(history, at == USER_HISTORY_MAX ? 0 : at);
     history->items[history->count++] = (struct acl_history_item){ digest, revision };
 }
 
@@ -112,5 +122,19 @@ void acl_history_add_ends(struct acl_history *history, struct slice before, stru
             acl_history_add(history, ~acl_line_digest(pair.before), revision);
             added++;
         }
+    }
+}
+
+void acl_history_retire(struct acl_history *history, struct slice lines, uint32_t revision)
+{
+    for (struct slice line; acl_line_next(&lines, &line);) {
+        acl_history_add(history, password_digest(line), revision);
+    }
+}
+
+void acl_history_reinstate(struct acl_history *history, struct slice lines)
+{
+    for (struct slice line; acl_line_next(&lines, &line);) {
+        place_clear(history, place_of(history, password_digest(line)));
     }
 }

@@ -14,6 +14,9 @@
  * digest.  The ends that a node's files cause are left out, because a node that has crashed in its
  * edit could not take that back otherwise.
  *
+ * A password that a command has taken from both options is *retired*, until it is valid again.  It
+ * is remembered under the digest of its hash alone.
+ *
  * Each part has its own bound, so that busy users do not push out a retired requirepass.  A command
  * that deletes a user or leaves it off brings no line, since it is safer to lock a user out again
  * than to pass over an edit that was meant to.
@@ -40,7 +43,7 @@ uint32_t acl_history_find(const struct acl_history *history, uint64_t digest);
 uint32_t acl_history_find_lines(const struct acl_history *history, struct slice lines);
 /* Returns true if the line has come, or a command has ended it, after this revision. */
 bool acl_history_has_had(const struct acl_history *history, struct slice line, uint32_t since);
-/* Returns true if a command has ended the line, and it has not come since. */
+/* Returns true if the password in this line of an option is retired. */
 bool acl_history_is_retired(const struct acl_history *history, struct slice line);
 void acl_history_add(struct acl_history *history, uint64_t digest, uint32_t revision);
 /* Adds the digest of each line, but of removals and users that are off only if `has_lockouts`. */
@@ -49,3 +52,6 @@ void acl_history_add_lines(struct acl_history *history, struct slice lines, bool
 /* Adds the end of each line of `before` that `after` lacks, apart from users that were off. */
 void acl_history_add_ends(struct acl_history *history, struct slice before, struct slice after,
                           uint32_t revision);
+/* These two functions retire the passwords in these lines of options, and undo that. */
+void acl_history_retire(struct acl_history *history, struct slice lines, uint32_t revision);
+void acl_history_reinstate(struct acl_history *history, struct slice lines);

@@ -139,6 +139,27 @@ TEST(no_file_brings_back_a_password_that_a_command_has_ended)
     end(many);
 }
 
+TEST(a_password_is_retired_whichever_option_has_held_it)
+{
+    struct many *many = many_new(1, 3, OPTIONS("requirepass", "old"));
+    restart_with(many, 1, "new", "old");
+    CHECK(begins(ASK(admin(many, 0), "CONFIG", "SET", "requirepass-also", ""), "+OK"));
+    restart_with(many, 1, "old", "");
+    CHECK(all_take(many, "default", "new"));
+    end(many);
+}
+
+TEST(a_password_that_a_command_has_moved_to_the_other_option_is_not_retired)
+{
+    struct many *many = many_new(1, 3, OPTIONS("requirepass", "old", "requirepass-also", "new"));
+    CHECK(begins(ASK(admin(many, 0), "CONFIG", "SET", "requirepass", "new", "requirepass-also", ""),
+                 "+OK"));
+    restart_with(many, 1, "new", "");
+    restart_with(many, 1, "newer", "new");
+    CHECK(all_take(many, "default", "new newer"));
+    end(many);
+}
+
 TEST(a_password_is_not_confirmed_without_a_majority)
 {
     struct many *many = many_new(2, 3, OPTIONS("requirepass", "old"));
