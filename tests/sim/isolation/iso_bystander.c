@@ -295,9 +295,23 @@ static bool may_have_stuck_locks(const struct iso *iso, const struct iso_bystand
         uint32_t tag = bystander->tags[i];
         meets_fault |= iso_has(bystander->used, tag) && iso_has(iso->faulty, iso->tags[tag].leader);
     }
-    return meets_fault && iso->interrupted_ns != 0 && bystander->conn.node == iso->culprit_node &&
+    return meets_fault && bystander->conn.node == iso->culprit_node &&
            bystander->committed_ns + TELLING_MS * ISO_MS >= iso->interrupted_ns &&
            bystander->committed_ns <= iso->interrupted_ns + TELLING_MS * ISO_MS;
+}
+
+/* Its transaction was under way at the culprits' node when their group lost its majority.  If it
+ * has shared their commit, its outcome is as unknown as theirs. */
+static bool may_share_their_doubt(const struct iso *iso, const struct iso_bystander *bystander)
+{
+    return bystander->conn.node == iso->culprit_node && iso_has(bystander->steps, ISO_MULTI) &&
+           bystander->sent_ns <= iso->interrupted_ns;
+}
+
+static bool may_fail_with_them(const struct iso *iso, const struct iso_bystander *bystander)
+{
+    return iso->interrupted_ns != 0 &&
+           (may_share_their_doubt(iso, bystander) || may_have_stuck_locks(iso, bystander));
 }
 
 /* After an error the values of the counters are unknown, but further errors still count. */
@@ -311,7 +325,7 @@ static void reply_judge(struct iso *iso, struct iso_bystander *bystander, struct
     bool follows_error =
         bystander->is_in_doubt &&
         (symptom == ISO_EVICTED || symptom == ISO_WRONG || contains(reply, "-EXECABORT"));
-    if (!follows_error && !(symptom == ISO_UNAVAILABLE && may_have_stuck_locks(iso, bystander))) {
+    if (!follows_error && !(symptom == ISO_UNAVAILABLE && may_fail_with_them(iso, bystander))) {
         iso_report(iso, (struct iso_finding){ symptom, bystander->conn.node, bystander },
                    "reply %u is %.*s instead of %.*s", bystander->replies_seen,
                    reply.size < 120 ? (int)reply.size : 120, reply.data,
@@ -348,7 +362,7 @@ static uint64_t patience_ms(const struct iso *iso, const struct iso_bystander *b
 static void batch_end(struct iso *iso, struct iso_bystander *bystander)
 {
     uint64_t waited_ns = iso_now_ns(iso) - bystander->sent_ns;
-    bool was_locked_out = bystander->is_in_doubt && may_have_stuck_locks(iso, bystander);
+    bool was_locked_out = bystander->is_in_doubt && may_fail_with_them(iso, bystander);
     if (waited_ns > patience_ms(iso, bystander) * ISO_MS && !was_locked_out) {
         iso_report(iso, (struct iso_finding){ ISO_SLOW, bystander->conn.node, bystander },
                    "%u of %u replies took %" PRIu64 " ms", bystander->replies_seen,
