@@ -446,6 +446,8 @@ enum {
     RELAY_BYTES_MAX = 128 << 20,       /* that wait for a link, or behind a commit */
     RELAY_LONG_BYTES_MAX = 1 << 30,    /* likewise, of long messages beside those */
     RELAY_BACKLOG_BYTES = 16 << 20,    /* messages of commits, for nodes that have missed them */
+    /* So many subscriptions can begin between a group's undelivered messages, and get no older one. */
+    RELAY_HORIZONS_MAX = 1024,
     RELAY_LINKS_MS = 2000,  /* missing links are waited for: more than between two dials */
     RELAY_LEADER_MS = 500,  /* a message of one of several groups waits for its leader */
     RELAY_BEHIND_MS = 5000, /* a message waits for a commit: more than an election takes */

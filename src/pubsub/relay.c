@@ -399,6 +399,9 @@ static bool on_item(struct relay *relay, struct relay_node *node, struct relay_s
 {
     if (item->type == RELAY_SYNCED) {
         stream->synced = item->numbers[0];
+        if (stream == &node->from) {
+            waiters_note_synced(relay, stream);
+        }
         if (stream == &node->from && !stream->is_open) {
             stream->is_open = true;
             stream->opened = item->numbers[1];
@@ -422,6 +425,7 @@ static bool on_item(struct relay *relay, struct relay_node *node, struct relay_s
         on_missed(relay, node, item->numbers[1], item->numbers[2]);
         return true;
     }
+    relay_date_commits(relay, node, item);
     if (!relay_receive(relay, node, item)) {
         return false;
     }

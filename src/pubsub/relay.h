@@ -5,7 +5,8 @@
  * Over the CLIENT link that it dialled, a node tells each other node how many subscribers it has
  * for each topic, and receives the events for them.
  *
- *   SUBSCRIBE   is confirmed when all linked nodes know of it.
+ *   SUBSCRIBE   is confirmed when all linked nodes know of it.  It gets no message from before
+ *               that (relay_new_subscriptions.c).
  *   PUBLISH     is sent to the nodes that have subscribers, and answered once they have delivered
  *               it.  It is ordered after the messages of the commits that its node has heard of.
  *   a commit    has its messages delivered by each replica when it applies the entry.  Each replica

@@ -116,6 +116,7 @@ void relay_confirm(struct relay *relay, const struct asker *asker, relay_answer_
 {
     relay_follow_listening(relay);
     struct relay_waiter waiter = { .asker = *asker, .answer = answer, .round = relay->round };
+    waiter.newest = relay->push != NULL ? relay->push->topics.serial : 0;
     for (uint32_t i = 0; relay->push != NULL && i < relay->nodes_count; i++) {
         if (relay->nodes[i].from.link != 0) {
             node_set_add(&waiter.nodes, i);
@@ -128,6 +129,7 @@ static void waiter_answer(struct relay *relay, const struct relay_waiter *waiter
 {
     struct reply *reply = answer_begin(&relay->shard->answers, &waiter->asker);
     if (waiter->answer != NULL) {
+        relay->confirmed = max_u64(relay->confirmed, waiter->newest);
         waiter->answer(reply);
     } else if (waiter->has_lost_node && relay->state != RELAY_READY) {
         reply_error(reply, "UNKNOWN this node has lost its links to most others: the message may "
@@ -165,6 +167,17 @@ void waiters_answer(struct relay *relay)
     }
     relay->waiters.size = kept * sizeof(*waiters);
     kept_compact(relay);
+}
+
+void waiters_note_synced(struct relay *relay, struct relay_stream *from)
+{
+    size_t count = 0;
+    const struct relay_waiter *waiters = waiters_of(relay, &count);
+    for (size_t i = 0; i < count; i++) {
+        if (waiters[i].round <= from->synced) {
+            from->acknowledged = max_u64(from->acknowledged, waiters[i].newest);
+        }
+    }
 }
 
 void waiters_free(struct relay *relay)

@@ -56,11 +56,16 @@ void commits_init(struct relay_commits *commits, uint32_t partitions)
     positions_init(&commits->wanted, partitions);
     positions_init(&commits->last, partitions);
     commits->groups = mem_zalloc(2 * (size_t)partitions * sizeof(commits->groups[0]));
+    commits->horizons = mem_zalloc(partitions * sizeof(commits->horizons[0]));
     list_init(&commits->heard);
 }
 
 void commits_deinit(struct relay_commits *commits)
 {
+    for (uint32_t p = 0; p < commits->delivered.partitions; p++) {
+        horizons_clear(&commits->horizons[p]);
+    }
+    mem_free(commits->horizons);
     positions_deinit(&commits->delivered);
     positions_deinit(&commits->wanted);
     positions_deinit(&commits->last);
@@ -114,6 +119,18 @@ static void note_committed(struct relay *relay, uint32_t group, uint64_t positio
     of->committed = position;
 }
 
+static void deliver(struct relay *relay, const struct relay_item *item)
+{
+    if (item->bytes.size == 0) {
+        return;
+    }
+    struct horizons *horizons = &relay->commits.horizons[group_first((uint32_t)item->numbers[0])];
+    uint64_t horizon = horizons_take(horizons, item->numbers[1], relay->push->topics.serial);
+    relay->commits.delivering = item;
+    push_deliver_up_to(relay->push, item->bytes, item->block, horizon);
+    relay->commits.delivering = NULL;
+}
+
 void commits_take(struct relay *relay, const struct relay_item *item)
 {
     struct positions *delivered = &relay->commits.delivered;
@@ -127,9 +144,7 @@ void commits_take(struct relay *relay, const struct relay_item *item)
         (void)commits_have_come(relay, group, position);
     } else if (position > lowest) {
         positions_raise(delivered, group, position);
-        relay->commits.delivering = item;
-        push_deliver_all(relay->push, item->bytes, item->block);
-        relay->commits.delivering = NULL;
+        deliver(relay, item);
     }
 }
 
@@ -412,6 +427,7 @@ static void chain_add(struct relay *relay, const struct replica *replica,
     bool answers = leads || (item->type == RELAY_ENTRY &&
                              item->numbers[1] >> RELAY_RECORD_BITS <= replica->led.last);
     positions_raise(&relay->commits.last, group, item->numbers[1]);
+    relay_date_commits(relay, &relay->nodes[RELAY_SELF], item);
     backlog_add(relay, item);
     for (uint32_t i = 0; i < relay->nodes_count; i++) {
         struct relay_node *node = &relay->nodes[i];
@@ -496,6 +512,9 @@ void relay_forget_commits(struct relay *relay, uint32_t group, uint64_t index)
     /* Groups that existed before a split or merge also have positions in these partitions, and are
      * reset too. */
     uint32_t end = group_first(group) + group_width(group);
+    for (uint32_t p = group_first(group); p < end; p++) {
+        horizons_clear(&commits->horizons[p]);
+    }
     for (uint32_t width = 1; width <= relay->shard->keyspace.count; width *= 2) {
         for (uint32_t first = group_first(group) / width * width; first < end; first += width) {
             group_forget(commits_group(relay, group_number(first, width)), position);

@@ -270,7 +270,7 @@ static void deliver_once(struct relay *relay, struct relay_node *from,
     uint64_t serial = item->numbers[0];
     if (serial == 0 || serial > from->delivered.serial) {
         from->delivered.serial = max_u64(from->delivered.serial, serial);
-        push_deliver_all(relay->push, item->bytes, item->block);
+        push_deliver_up_to(relay->push, item->bytes, item->block, relay_horizon(relay, from));
     }
 }
 

@@ -9,6 +9,7 @@
  *   relay_reconnect.c                whether a node without a link is waited for or given up
  *   relay_events.c                   outgoing and incoming events, and their order
  *   relay_committed_write_events.c   the messages of commits
+ *   relay_new_subscriptions.c        which subscriptions are too new for a message
  *   relay_subscription_lease.c       whether this node knows all subscriptions, and all that it has
  *                                    missed
  *   relay_large_cluster.c            the links of a large cluster
@@ -17,6 +18,7 @@
 
 #include "base/node_index_map.h"
 #include "pubsub/log_position_segment_tree.h"
+#include "pubsub/message_horizons.h"
 #include "pubsub/relay.h"
 #include "pubsub/relay_queue.h"
 
@@ -41,6 +43,9 @@ struct relay_stream {
     /* The rounds (runs of relay_flush) of the last request for acknowledgement (RELAY_SYNC) that
      * was sent, and of the last one that was answered. */
     uint64_t asked, synced;
+    /* On an incoming stream, the serial of the newest subscription that the other node has
+     * acknowledged. */
+    uint64_t acknowledged;
     /* The round (run of relay_flush) in which the stream opened, as counted by the node that sends
      * the messages. */
     uint64_t opened;
@@ -183,6 +188,9 @@ struct relay_commits {
     /* The pub/sub messages of recently applied log entries (RELAY_ENTRY and RELAY_QUIET items),
      * kept for nodes that miss them.  Each item is followed by its u32 size. */
     struct buffer backlog;
+    /* Which subscriptions get each group's undelivered messages.  The array is indexed by the
+     * group's first partition, and is owned by this struct. */
+    struct horizons *horizons;
     /* The state of each group, indexed by group_row and owned by this struct. */
     struct relay_group *groups;
     /* The groups with a known commit that has pub/sub messages, in the order in which this node
@@ -199,6 +207,8 @@ struct relay_waiter {
      * PUBLISH. */
     relay_answer_fn *answer;
     uint64_t round;
+    /* For a (UN)SUBSCRIBE, the serial of the newest subscription that it confirms. */
+    uint64_t newest;
     /* The nodes whose acknowledgements the request is still waiting for. */
     struct node_set nodes;
     /* For a PUBLISH, the number of subscribers, which is its reply. */
@@ -233,6 +243,8 @@ struct relay {
     uint64_t round;
     /* An array of struct relay_waiter: the requests that wait for other nodes, oldest first. */
     struct buffer waiters;
+    /* The serial of the newest subscription that has been confirmed to its client. */
+    uint64_t confirmed;
     /* The short messages that waiting PUBLISHes keep for resending, in order.  Those of answered
      * PUBLISHes remain until compaction. */
     struct buffer kept;
@@ -342,6 +354,8 @@ struct relay_item waiter_keep(struct relay *relay, struct relay_waiter *waiter,
  * otherwise. */
 void relay_await(struct relay *relay, const struct relay_waiter *waiter);
 void waiters_answer(struct relay *relay);
+/* Records which subscriptions the last acknowledgement on an incoming stream covers. */
+void waiters_note_synced(struct relay *relay, struct relay_stream *from);
 /* Updates the waiting requests for a stream that is about to end.  Returns false if an
  * unacknowledged PUBLISH on it cannot be resent. */
 bool waiters_note_end(struct relay *relay, const struct relay_node *node,
@@ -443,6 +457,16 @@ void relay_on_listening(struct push_router *router);
 /* Requests missing messages of commits from other nodes.  Returns true if it has to be called again
  * soon. */
 bool commits_step(struct relay *relay);
+
+/* ── relay_new_subscriptions.c ───────────────────────────────────────────────────────────────── */
+
+/* Returns the serial of the newest subscription that gets a message which arrives from the node
+ * now.  `node` may be NULL. */
+uint64_t relay_horizon(const struct relay *relay, const struct relay_node *node);
+/* Records that the commits which an item names are older than the subscriptions that its sender
+ * has not acknowledged.  Call it in the order of the stream, before the item is processed. */
+void relay_date_commits(struct relay *relay, const struct relay_node *sender,
+                        const struct relay_item *item);
 
 /* ── keyspace_event_reporter.c ───────────────────────────────────────────────────────────────── */
 

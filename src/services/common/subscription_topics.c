@@ -209,6 +209,7 @@ void topics_subscribe(struct topics *topics, struct subscriber *subscriber, enum
     subscription->node.hash = pair_hash(topic, subscriber);
     subscription->topic = topic;
     subscription->subscriber = subscriber;
+    subscription->serial = ++topics->serial;
     subscription->fate = FATE_STAYS;
     index_add(&topics->by_pair, &subscription->node);
     list_push(&topic->subscriptions, &subscription->of_topic);

@@ -138,11 +138,15 @@ struct subscription {
     struct list of_topic, of_subscriber;
     struct topic *topic;
     struct subscriber *subscriber;
+    /* Subscriptions are numbered from 1, in the order in which they begin. */
+    uint64_t serial;
     enum fate fate;
 };
 
 struct topics {
     uint64_t seed;
+    /* The serial of the newest subscription. */
+    uint64_t serial;
     struct hash_index by_name, by_pair;
     struct list of_kind[TOPIC_KINDS];
     struct topics_count {

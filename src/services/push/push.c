@@ -217,7 +217,7 @@ static void gap_deliver(struct push *push)
 {
     for (const struct topic *topic = NULL; (topic = gap_next(push, topic)) != NULL;) {
         for (const struct subscription *at = NULL; (at = topic_next(topic, at)) != NULL;) {
-            push->gap_disconnects += conn_drop(at->subscriber->conn);
+            push->gap_disconnects += at->serial <= push->horizon && conn_drop(at->subscriber->conn);
         }
     }
 }
@@ -308,7 +308,8 @@ static void deliver_to(const struct topic *topic, const struct event *event)
     struct message message = { event, topic };
     struct push_value value = { .write = message_write, .what = &message };
     for (const struct subscription *at = NULL; (at = topic_next(topic, at)) != NULL;) {
-        if (is_left_to_another_node(at->subscriber, event)) {
+        if (at->serial > at->subscriber->push->horizon ||
+            is_left_to_another_node(at->subscriber, event)) {
             continue;
         }
         if (UNLIKELY(event->block != NULL)) {
@@ -451,6 +452,14 @@ void push_deliver_all(struct push *push, struct slice events, struct kv_block *b
         push_deliver(push, &event);
     }
     push->writer = 0;
+}
+
+void push_deliver_up_to(struct push *push, struct slice events, struct kv_block *block,
+                        uint64_t horizon)
+{
+    push->horizon = horizon;
+    push_deliver_all(push, events, block);
+    push->horizon = UINT64_MAX;
 }
 
 bool push_has_subscribers(const struct push *push)
@@ -632,6 +641,7 @@ struct push *push_new(struct keyspace *keyspace, struct server *server)
     struct push *push = mem_zalloc(sizeof(*push));
     push->keyspace = keyspace;
     push->server = server;
+    push->horizon = UINT64_MAX;
     push->listener = (struct change_listener){ .on_change = on_change,
                                                .on_messages = on_messages,
                                                .context = push };

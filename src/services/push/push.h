@@ -98,6 +98,8 @@ struct push {
     uint64_t tentative_bytes;
     /* The id of the local client that made the changes being delivered, or 0 if it is unknown. */
     uint64_t writer;
+    /* Subscriptions with a higher serial are younger than the messages being delivered. */
+    uint64_t horizon;
     /* The recent writes of NOLOOP clients that were forwarded to a leader, indexed by the sender's
      * id (origin) and sequence number, to recognise those clients' own changes. */
     struct push_forwarded {
@@ -154,6 +156,10 @@ extern const char push_reserved_error[];
 /* Delivers a series of encoded events to this node's subscribers now.  `block` is the shared block
  * that holds them, or NULL. */
 void push_deliver_all(struct push *push, struct slice events, struct kv_block *block);
+/* Does the same, but gives no message to a subscription whose serial is above `horizon`.
+ * Invalidations reach all clients, since a cache may have been filled after the write. */
+void push_deliver_up_to(struct push *push, struct slice events, struct kv_block *block,
+                        uint64_t horizon);
 /* Returns true if any connection of this node subscribes to a channel or a pattern. */
 bool push_has_subscribers(const struct push *push);
 

@@ -10,13 +10,19 @@
 
 enum { LONG_BYTES = 5000000 };
 
+static struct machine client_new(const struct scene *scene, const struct machine *machine)
+{
+    struct machine client = *machine;
+    client.client = sim_client_connect(scene->nodes.world, client.node, PORT, NULL);
+    client.answer = (struct buffer){ 0 };
+    wait_ms(&scene->nodes, 10);
+    return client;
+}
+
 /* Another connection to the node, which has subscribed to c. */
 static struct machine subscriber_new(const struct scene *scene, const struct machine *machine)
 {
-    struct machine subscriber = *machine;
-    subscriber.client = sim_client_connect(scene->nodes.world, subscriber.node, PORT, NULL);
-    subscriber.answer = (struct buffer){ 0 };
-    wait_ms(&scene->nodes, 10);
+    struct machine subscriber = client_new(scene, machine);
     CHECK(begins(request(scene, &subscriber, "SUBSCRIBE c", 100), "*3"));
     subscriber.answer.size = 0;
     return subscriber;
@@ -97,6 +103,62 @@ TEST(a_publish_follows_the_write_before_it_when_the_leader_changes)
         subscriber_free(&subscriber);
         several_free(&scene.nodes);
     }
+}
+
+/* The follower applies nothing until both clients have subscribed, and neither waits for it. */
+TEST(a_new_subscriber_gets_no_old_message)
+{
+    static const char *const ways[][2] = {
+        { "SUBSCRIBE c", "EXEC 2 INCR k 3 PUBLISH c" },
+        { "PSUBSCRIBE c*", "EXEC 2 INCR k 3 PUBLISH c" },
+        { "SSUBSCRIBE c", "EXEC 2 INCR k 3 SPUBLISH c" },
+        { "MULTI\r\nSUBSCRIBE c\r\nEXEC", "EXEC 2 INCR k 3 PUBLISH c" },
+        { "PSUBSCRIBE __keyspace@0__:*", "INCR" },
+    };
+    static const char *const words[] = { "first", "second", "third" };
+    const char *const options[] = { "groups", "1", "notify-keyspace-events", "K$", NULL };
+    struct scene scene = { .nodes = several_with(1, 3, options) };
+    put_off_comparing(&scene.nodes);
+    for (uint32_t way = 0; way < ARRAY_COUNT(ways); way++) {
+        struct machine clients[] = { client_new(&scene, scene.nodes.second),
+                                     client_new(&scene, scene.nodes.second) };
+        wait_ms(&scene.nodes, 1000);
+        halt(&scene, scene.nodes.second, true);
+        for (uint32_t i = 0; i < ARRAY_COUNT(words); i++) {
+            char line[64];
+            (void)snprintf(line, sizeof(line), "%s %s", ways[way][1], words[i]);
+            CHECK(strchr(request(&scene, scene.nodes.leader, line, 10), ':') != NULL);
+            if (i < ARRAY_COUNT(clients)) {
+                (void)request(&scene, &clients[i], ways[way][0], 0);
+                CHECK(strstr(heard(&clients[i], 5), "subscribe") != NULL);
+            }
+        }
+        halt(&scene, scene.nodes.second, false);
+        for (uint32_t i = 0; i < ARRAY_COUNT(clients); i++) {
+            const char *messages = heard(&clients[i], 200);
+            for (uint32_t word = 0; word < ARRAY_COUNT(words); word++) {
+                CHECK_EQ(strstr(messages, words[word]) != NULL, word > i);
+            }
+        }
+        subscriber_free(&clients[0]);
+        subscriber_free(&clients[1]);
+    }
+    several_free(&scene.nodes);
+}
+
+/* The leader counts the subscriber, whose confirmation still waits for a third node. */
+TEST(a_subscriber_that_is_counted_gets_the_message_before_it_is_confirmed)
+{
+    const char *const options[] = { "groups", "1", NULL };
+    struct scene scene = { .nodes = several_with(1, 3, options) };
+    struct machine client = client_new(&scene, scene.nodes.second);
+    wait_ms(&scene.nodes, 1000);
+    sim_node_pause(scene.nodes.first->node, 200 * (uint64_t)MS);
+    CHECK_EQ(*request(&scene, &client, "SUBSCRIBE c", 20), '\0');
+    CHECK(begins(request(&scene, scene.nodes.leader, "EXEC 3 PUBLISH c word", 50), "*1\r\n:1"));
+    CHECK(strstr(heard(&client, 500), "word") != NULL);
+    subscriber_free(&client);
+    several_free(&scene.nodes);
 }
 
 /* The first write's leader has a slow link to the subscriber's node. */

@@ -134,7 +134,7 @@ static uint64_t event_step(struct round *round, uint32_t nth)
     return now_ns + draw_ns(life, round->event == EVENT_DEAF ? 3 * timeout_us / 4 : 2 * timeout_us);
 }
 
-static void converse(struct round *round, struct client *clients)
+static void converse(struct round *round, struct client *clients, struct latecomers *latecomers)
 {
     struct life *life = round->life;
     uint64_t limits_ns = limits_begin(round);
@@ -162,7 +162,7 @@ static void converse(struct round *round, struct client *clients)
             limits_ns = limits_step(round);
         }
         uint64_t until_ns = min_u64(min_u64(event_ns, limits_ns), end_ns);
-        bool is_done = nth > 0;
+        bool is_done = latecomers_step(latecomers) && nth > 0;
         for (uint32_t i = 0; i < round->clients; i++) {
             uint64_t wake_ns = client_step(round, &clients[i]);
             is_done &= wake_ns == 0;
@@ -289,12 +289,14 @@ void round_run(struct life *life, enum event event, enum mix mix, uint32_t limit
     }
     observer_prepare(&round);
     round_draw(&round, clients);
-    converse(&round, clients);
+    struct latecomers *latecomers = latecomers_begin(&round);
+    converse(&round, clients, latecomers);
     note_cut_replies(&round, clients);
     for (uint32_t i = 0; i < round.clients; i++) {
         connection_close(&clients[i].connection);
     }
     nodes_end(life->nodes, &round);
+    latecomers_end(latecomers);
     round_count(&round);
     limits_count(&round);
     if (!life->has_failed) {

@@ -8,6 +8,7 @@
  *   round.c     clients send their pipelines at the same time, while an event happens
  *   limits.c    memory and disks fill up and get room again, in the midst of a round
  *   observer.c  a client that subscribes and caches, and reads all keys after each round
+ *   latecomers.c  clients that subscribe in the midst of a stream of messages
  *   model.c     one keyspace that runs one call after the other
  *   judge.c     the search for an order of a round in which the model gives the same replies
  *   independent.c  what the judge may not demand of independent keys
@@ -49,6 +50,8 @@ struct plan {
     bool is_drill;
     /* Some of its rounds have limits of memory and disk. */
     bool has_limits;
+    /* Clients subscribe in the midst of its rounds. */
+    bool has_latecomers;
     uint32_t request_timeout_ms;
     /* The numbers of the databases.  Queries and the model know each by its place here. */
     uint32_t databases[DATABASES_USED];
@@ -389,6 +392,13 @@ void observer_prepare(struct round *round);
 uint32_t observer_subscriptions(const struct observer *observer, const struct step *step);
 /* After it: fills round->audit, and checks messages and invalidations. */
 void observer_audit(struct round *round);
+
+/* Returns NULL if the life has no clients that subscribe late.  The other functions allow that. */
+struct latecomers *latecomers_begin(struct round *round);
+/* Takes replies and sends requests.  Returns true if nothing is left to send or to wait for. */
+bool latecomers_step(struct latecomers *latecomers);
+/* After the round: checks their messages, and closes their connections. */
+void latecomers_end(struct latecomers *latecomers);
 
 struct model *model_new(struct life *life);
 void model_free(struct model *model);
