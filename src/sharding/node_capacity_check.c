@@ -96,8 +96,11 @@ static bool resource_takes(const struct fit *fit, enum resource r, uint64_t byte
                            enum fit_claim claim)
 {
     uint64_t ceiling = fit->ceiling.bytes[r];
-    if (claim != FIT_NEW_COPY) {
-        ceiling = max_u64(ceiling, scale(fit->node.limit.bytes[r], FIT_BEGUN_PERCENT, 100));
+    uint64_t limit = fit->node.limit.bytes[r];
+    if (claim == FIT_SUBSTITUTE) {
+        ceiling = limit != 0 ? scale(limit, FIT_PERCENT, 100) : ceiling;
+    } else if (claim != FIT_NEW_COPY) {
+        ceiling = max_u64(ceiling, scale(limit, FIT_BEGUN_PERCENT, 100));
     }
     return fit->node.fixed.bytes[r] + bytes <= ceiling;
 }

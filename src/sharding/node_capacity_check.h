@@ -104,6 +104,8 @@ enum fit_claim {
     FIT_BEGUN_COPY,
     /* The node is new, and the group would lack a voter without it. */
     FIT_REPLACEMENT,
+    /* The group is no part of the node's share, so none of the exceptions applies. */
+    FIT_SUBSTITUTE,
 };
 
 struct fit fit_judge(const struct fit_question *question);

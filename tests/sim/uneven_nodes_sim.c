@@ -10,7 +10,8 @@
  *
  * Invariants (uneven_cluster.h reads the nodes' keyspaces, not what they report)
  *   I59  the cluster's own moves stop no write, and take no node beyond its limit
- *   I60  at rest, a move waits for room only if its group does not fit, and the cluster says so
+ *   I60  at rest, a move waits for room only if its group does not fit, and the cluster says so;
+ *        a group lacks a replica only if no node has room for it
  *   I61  when all nodes have room again, every move ends and no item is lost
  */
 #include "support/uneven_cluster.h"
@@ -175,6 +176,28 @@ static void waits_check(const struct life *life, struct totals *totals)
     totals->small_nodes += moves_on(many->machines[0]).nodes_too_small > 0;
 }
 
+/* I60.  A dead node keeps its replicas until it is marked as down. */
+static void repairs_check(const struct life *life)
+{
+    const struct sized *sized = &life->sized;
+    struct cluster *cluster = cluster_on(sized->many->machines[0]);
+    enum member_state dead = life->dead != NODES_MAX ? state_of(sized, life->dead) : 0;
+    for (uint32_t slot = 0; slot + 1 < cluster->consensus->count; slot++) {
+        if ((dead != 0 && dead != MEMBER_DOWN) ||
+            running_voters(sized, slot) >= cluster_targets(cluster)->placement.replicas_count) {
+            continue;
+        }
+        uint64_t bytes = group_bytes(sized, cluster->consensus->replicas[slot]->group);
+        for (uint32_t i = 0; i < sized->many->count; i++) {
+            const struct machine *machine = sized->many->machines[i];
+            CHECK(sized->many->is_down[i] || votes_on(sized, i, slot) ||
+                  state_of(sized, i) != MEMBER_ACTIVE ||
+                  intake_is_too_small(cluster, number_on(machine)) ||
+                  (data_on(machine) + bytes) * 100 > limit_on(machine) * 87);
+        }
+    }
+}
+
 /* I61 */
 static void ending_check(struct life *life)
 {
@@ -233,6 +256,7 @@ static bool live(uint64_t seed, bool is_traced, struct totals *totals)
         serve_for(&life, rests ? REST_MS : below(&life, 2000));
         if (rests && test_failures == 0 && moves_on(sized->many->machines[0]).running == 0) {
             waits_check(&life, totals);
+            repairs_check(&life);
         }
     }
     if (test_failures == 0) {

@@ -7,7 +7,8 @@
  *     u8  1: it is a cache   2: it has data   4: it has judged its share   8: it is too small
  *     a u64 for each enum resource, four times: its limits, its fixed use, its data, its shortfall
  *     u32 partitions that it refuses although they lack a replica
- *     u16 count, and as often, ascending: u16 group that it is to hold, u8 1: it takes it
+ *     u16 count, and as often, ascending: u16 group that it is to hold, u8 1: it takes it;
+ *         from version 0.9 on also those that it offers to hold as a substitute, or no longer does
  *     for each group that it leads: u16 group, u64 term, and u64 data bytes for each partition
  *
  * Read next: capacity_reports.h.

@@ -13,6 +13,7 @@
 #include "control/moves/move_states.h"
 #include "control/moves/search_index_wait.h"
 #include "control/moves/second_vote.h"
+#include "control/moves/substitutes.h"
 #include "control/status/capacity_check.h"
 #include "io/log.h"
 #include "partition/shard.h"
@@ -258,7 +259,7 @@ static bool awaits_comparison(struct cluster *cluster, const struct replica *rep
 }
 
 /* Returns whether some node lacks room, and is no longer part of the goal. */
-static bool room_consider(const struct cluster *cluster, const struct replica *replica,
+static bool room_consider(struct cluster *cluster, const struct replica *replica,
                           struct migration *migration)
 {
     for (uint32_t i = 0; i < migration->count; i++) {
@@ -272,7 +273,11 @@ static bool room_consider(const struct cluster *cluster, const struct replica *r
         node->is_leaving = member == NULL || member->state != MEMBER_ACTIVE;
         node->is_forgotten = member == NULL;
     }
-    return migration_narrow(migration);
+    bool is_narrowed = migration_narrow(migration);
+    if (is_narrowed) {
+        substitutes_add(cluster, replica, migration);
+    }
+    return is_narrowed;
 }
 
 /* ── steps ───────────────────────────────────────────────────────────────────────────────────── */

@@ -18,6 +18,7 @@
  *   ABSENT      The move waits for a new node that does not answer.
  *   UNSAFE      It waits because the new voters lack a sound majority, or replicas disagree.
  *   NO_ROOM     It waits for a new node that has no room for the group (status/capacity_check.h).
+ *               If the group lacks a replica meanwhile, another node takes that (substitutes.h).
  *
  * The configuration is a move's only durable state, so any later leader continues it.  The phase is
  * derived anew at each tick, and after a failure or a new target any phase may follow any other.

@@ -10,6 +10,7 @@
 #include "control/cluster.h"
 #include "control/health/capacity_reports.h"
 #include "control/health/liveness.h"
+#include "control/moves/substitutes.h"
 #include "io/log.h"
 #include "replication/consensus.h"
 #include "replication/leader_hints.h"
@@ -22,9 +23,18 @@ enum {
 };
 
 /* The order in which a node with limited room accepts the groups assigned to it. */
-enum urgency { URGENCY_PROMISED, URGENCY_UNREPLICATED, URGENCY_OTHER, URGENCIES };
+enum urgency {
+    URGENCY_PROMISED,
+    URGENCY_UNREPLICATED,
+    URGENCY_OTHER,
+    /* The last two are for groups that the node would hold as a substitute. */
+    URGENCY_SUBSTITUTING,
+    URGENCY_OFFERED,
+    URGENCIES,
+};
 
-/* A group that this node should hold, but in which it does not vote yet. */
+/* A group that this node should hold, or could as a substitute, but in which it does not vote
+ * yet. */
 struct arrival {
     uint32_t group;
     struct footprint footprint;
@@ -47,7 +57,8 @@ struct inventory {
     /* True if this node has already agreed to take a replica of a group that it is still to
      * receive. */
     bool has_begun;
-    uint32_t count;
+    /* The number of arrivals, and of those among them that the placement assigns to this node. */
+    uint32_t count, placed;
     struct arrival *arrivals;
 };
 
@@ -141,6 +152,20 @@ static struct arrival arrival_of(struct cluster *cluster, const struct replica *
     };
 }
 
+static struct arrival offer_of(const struct cluster *cluster, const struct replica *replica)
+{
+    const struct raft_config *config = cluster_group_config(cluster, replica);
+    bool has_begun = raft_config_find(config, cluster->consensus->options.node) >= 0;
+    return (struct arrival){ .group = replica->group,
+                             .urgency = has_begun ? URGENCY_SUBSTITUTING : URGENCY_OFFERED,
+                             .claim = has_begun ? FIT_BEGUN_COPY : FIT_SUBSTITUTE };
+}
+
+static bool is_offer(const struct arrival *arrival)
+{
+    return arrival->urgency >= URGENCY_SUBSTITUTING;
+}
+
 static void inventory_make(struct cluster *cluster, struct inventory *out)
 {
     const struct consensus *consensus = cluster->consensus;
@@ -149,7 +174,8 @@ static void inventory_make(struct cluster *cluster, struct inventory *out)
         const struct replica *replica = consensus->replicas[slot];
         bool is_placed = targets_hold(targets, replica->first, consensus->options.node);
         bool votes = votes_in(cluster, replica);
-        if (!is_placed && replica->is_vacant) {
+        bool is_wanted = is_placed || (!votes && substitute_is_sought(cluster, replica));
+        if (!is_wanted && replica->is_vacant) {
             continue;
         }
         struct footprint footprint = footprints_sum(cluster, replica->first, replica->width);
@@ -157,7 +183,7 @@ static void inventory_make(struct cluster *cluster, struct inventory *out)
         if (is_placed) {
             footprint_add(&out->share, &footprint);
         }
-        if (votes || !is_placed) {
+        if (votes || !is_wanted) {
             footprint_add(&out->base, &footprint);
             continue;
         }
@@ -165,7 +191,8 @@ static void inventory_make(struct cluster *cluster, struct inventory *out)
             out->arrivals = mem_alloc(consensus->count * sizeof(*out->arrivals));
         }
         struct arrival *arrival = &out->arrivals[out->count++];
-        *arrival = arrival_of(cluster, replica);
+        *arrival = is_placed ? arrival_of(cluster, replica) : offer_of(cluster, replica);
+        out->placed += is_placed;
         arrival->footprint = footprint;
         out->has_data |= arrival->is_needed;
         out->has_begun |= arrival->urgency == URGENCY_PROMISED;
@@ -176,7 +203,7 @@ static void inventory_make(struct cluster *cluster, struct inventory *out)
  * knows after a restart whether it counts as new. */
 static void filling_follow(struct cluster *cluster, const struct inventory *inventory)
 {
-    bool is_filling = !inventory->has_data || (cluster->meta.is_filling && inventory->count > 0);
+    bool is_filling = !inventory->has_data || (cluster->meta.is_filling && inventory->placed > 0);
     if (is_filling != cluster->meta.is_filling &&
         feature_is_on(cluster->meta.cluster_version, FEATURE_FILLING_MARK)) {
         cluster->meta.is_filling = is_filling;
@@ -294,7 +321,8 @@ static struct footprint arrivals_judge(const struct fit *fit, bool is_forced,
             footprint_add(&after, &arrival->footprint);
             arrival->is_taken =
                 is_forced || arrival->is_needed || fit_takes(fit, &after, arrival->claim);
-            *(arrival->is_taken ? &held : &wanted) = after;
+            held = arrival->is_taken ? after : held;
+            wanted = arrival->is_taken || is_offer(arrival) ? wanted : after;
         }
     }
     return wanted;
@@ -328,7 +356,7 @@ static void share_judge(struct cluster *cluster, const struct member *self,
     bool lacks = report->is_too_small;
     for (uint32_t i = 0; i < inventory->count; i++) {
         const struct arrival *arrival = &inventory->arrivals[i];
-        lacks |= !arrival->is_taken;
+        lacks |= !arrival->is_taken && !is_offer(arrival);
         report->unreplicated +=
             !arrival->is_taken && arrival->lacks_replica ? group_width(arrival->group) : 0;
     }
@@ -339,7 +367,7 @@ static void share_judge(struct cluster *cluster, const struct member *self,
 }
 
 /* Encodes which groups this node accepts.  A group in which it already seems to vote is included,
- * since the group's leader may know better. */
+ * since the group's leader may know better.  An offer that the node cannot make is left out. */
 static void verdicts_write(struct cluster *cluster, const struct inventory *inventory,
                            bool has_judged)
 {
@@ -349,7 +377,10 @@ static void verdicts_write(struct cluster *cluster, const struct inventory *inve
     for (uint32_t slot = 0, at = 0; has_judged && slot + 1 < consensus->count; slot++) {
         const struct replica *replica = consensus->replicas[slot];
         if (at < inventory->count && inventory->arrivals[at].group == replica->group) {
-            footprint_verdict_write(replica->group, inventory->arrivals[at++].is_taken, verdicts);
+            const struct arrival *arrival = &inventory->arrivals[at++];
+            if (arrival->is_taken || arrival->urgency != URGENCY_OFFERED) {
+                footprint_verdict_write(replica->group, arrival->is_taken, verdicts);
+            }
         } else if (targets_hold(cluster_targets(cluster), replica->first,
                                 consensus->options.node)) {
             footprint_verdict_write(replica->group, /* takes= */ true, verdicts);

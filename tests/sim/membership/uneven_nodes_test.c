@@ -102,6 +102,57 @@ TEST(after_a_death_the_groups_that_fit_are_restored_and_the_rest_is_named)
     ends_well(&sized);
 }
 
+/* All nodes but the fifth are too full to take another group. */
+static struct sized tight_but_one(uint32_t count)
+{
+    struct sized sized = filled(count, 80, split);
+    for (uint32_t i = 0; i < count; i++) {
+        struct machine *machine = sized.many->machines[i];
+        limit_set(machine, i == 4 ? 4 * LARGE : data_on(machine) * 100 / 89 + 1);
+    }
+    write_for(&sized, 3000);
+    return sized;
+}
+
+static void check_repaired_by(const struct sized *sized, const struct machine *roomy)
+{
+    const struct consensus *consensus = cluster_on(roomy)->consensus;
+    for (uint32_t slot = 0; slot + 1 < consensus->count; slot++) {
+        CHECK(running_voters(sized, slot) == 3 || !consensus->replicas[slot]->is_vacant);
+    }
+    CHECK(fullest_percent(sized) <= 90);
+    CHECK_EQ(moves_on(roomy).replicas_without_room, groups_short_of(sized, 3));
+    CHECK_EQ(moves_on(roomy).running, 0);
+}
+
+TEST(a_repair_uses_the_node_that_has_room)
+{
+    static const struct {
+        uint32_t nodes;
+        bool forgets;
+    } cases[] = { { 5, false }, { 5, true }, { 18, false } };
+    for (uint32_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct sized sized = tight_but_one(cases[i].nodes);
+        struct machine *roomy = sized.many->machines[4];
+        if (cases[i].forgets) {
+            many_crash(sized.many, 3, /* power_loss= */ true);
+            write_for(&sized, 5000);
+            CHECK(begins(sized_ask(&sized, "CLUSTER FORGET node4"), "+OK"));
+            write_for(&sized, 8000);
+        } else {
+            lose(&sized, 3);
+        }
+        check_repaired_by(&sized, roomy);
+        /* The substitute gives its replicas back when their own nodes have room. */
+        uint64_t most = data_on(roomy);
+        limits_set(&sized, 4 * LARGE);
+        write_for(&sized, 8000);
+        CHECK(data_on(roomy) < most);
+        CHECK_EQ(groups_short_of(&sized, 3) + moves_on(roomy).waiting, 0);
+        ends_well(&sized);
+    }
+}
+
 TEST(forget_is_never_refused_and_a_new_node_takes_what_is_missing)
 {
     struct sized sized = filled(4, 85, split);

@@ -177,23 +177,31 @@ static inline enum member_state state_of(const struct sized *sized, uint32_t at)
     return member != NULL ? (enum member_state)member->state : 0;
 }
 
-/* Returns how many groups have fewer running voters than that, by their leaders. */
+static inline bool votes_on(const struct sized *sized, uint32_t at, uint32_t slot)
+{
+    const struct consensus *consensus =
+        sized->many->is_down[at] ? NULL : cluster_on(sized->many->machines[at])->consensus;
+    const struct replica *replica =
+        consensus != NULL && slot < consensus->count ? consensus->replicas[slot] : NULL;
+    return replica != NULL && !replica->is_vacant &&
+           raft_self_is_voter(replica->raft, raft_config(replica->raft, &(uint64_t){ 0 }));
+}
+
+static inline uint32_t running_voters(const struct sized *sized, uint32_t slot)
+{
+    uint32_t running = 0;
+    for (uint32_t i = 0; i < sized->many->count; i++) {
+        running += votes_on(sized, i, slot);
+    }
+    return running;
+}
+
+/* Returns how many groups have fewer running voters than that. */
 static inline uint32_t groups_short_of(const struct sized *sized, uint32_t voters)
 {
     uint32_t count = 0;
-    const struct many *many = sized->many;
     for (uint32_t slot = 0; slot + 1 < cluster_on(sized_entry(sized))->consensus->count; slot++) {
-        uint32_t running = 0;
-        for (uint32_t i = 0; i < many->count; i++) {
-            const struct consensus *consensus =
-                many->is_down[i] ? NULL : cluster_on(many->machines[i])->consensus;
-            const struct replica *replica =
-                consensus != NULL && slot < consensus->count ? consensus->replicas[slot] : NULL;
-            running +=
-                replica != NULL && !replica->is_vacant &&
-                raft_self_is_voter(replica->raft, raft_config(replica->raft, &(uint64_t){ 0 }));
-        }
-        count += running < voters;
+        count += running_voters(sized, slot) < voters;
     }
     return count;
 }

@@ -1,0 +1,149 @@
+/*
+ * substitutes.c — see substitutes.h.
+ */
+#include "control/moves/substitutes.h"
+
+#include "base/assert.h"
+#include "base/compare.h"
+#include "control/cluster.h"
+#include "control/health/capacity_reports.h"
+#include "control/health/liveness.h"
+#include "control/status/capacity_check.h"
+#include "replication/consensus.h"
+#include "sharding/migration.h"
+
+/* Returns true if the cluster no longer waits for this voter's disk to come back. */
+static bool is_lost(const struct cluster *cluster, uint64_t node, uint64_t incarnation)
+{
+    const struct member *member = members_find(&cluster->members, node);
+    return member == NULL || member->state == MEMBER_DOWN || member->incarnation != incarnation;
+}
+
+bool substitute_is_sought(struct cluster *cluster, const struct replica *replica)
+{
+    const struct placement *placement = &cluster_targets(cluster)->placement;
+    const struct raft_config *config = cluster_group_config(cluster, replica);
+    if (config == NULL || cluster->members.is_forced ||
+        !feature_is_on(cluster->meta.cluster_version, FEATURE_SUBSTITUTES)) {
+        return false;
+    }
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < config->members_count; i++) {
+        const struct raft_member *member = &config->members[i];
+        kept += (member->roles & RAFT_VOTER) != 0 &&
+                member->node != cluster->consensus->options.node &&
+                !is_lost(cluster, member->node, member->incarnation);
+    }
+    bool is_refused = false;
+    for (uint32_t r = 0; kept < placement->replicas_count && r < placement->replicas_count; r++) {
+        uint64_t node = placement->nodes[placement->replicas[replica->first][r]];
+        is_refused |= intake_verdict_of(cluster, node, replica->group) == INTAKE_REFUSED;
+    }
+    return is_refused;
+}
+
+/* ── the leader's choice ─────────────────────────────────────────────────────────────────────── */
+
+static struct migration_node *node_of(struct migration *migration, const struct member *member)
+{
+    for (uint32_t i = 0; i < migration->count; i++) {
+        struct migration_node *node = &migration->nodes[i];
+        if (node->node == member->number && node->incarnation == member->incarnation) {
+            return node;
+        }
+    }
+    return NULL;
+}
+
+static bool will_vote(const struct cluster *cluster, const struct migration_node *node)
+{
+    return node->should_vote && !is_lost(cluster, node->node, node->incarnation);
+}
+
+static uint32_t voters_in_zone(const struct cluster *cluster, const struct migration *migration,
+                               const char *zone)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; zone[0] != '\0' && i < migration->count; i++) {
+        const struct migration_node *node = &migration->nodes[i];
+        count += will_vote(cluster, node) &&
+                 strcmp(members_find(&cluster->members, node->node)->zone, zone) == 0;
+    }
+    return count;
+}
+
+/* Returns how full a node is by its tightest limit, up to 100. */
+static uint32_t percent_full(const struct fit_node *node)
+{
+    uint64_t most = 0;
+    for (enum resource r = 0; r < RESOURCES; r++) {
+        uint64_t used = node->fixed.bytes[r] + node->held.bytes[r];
+        most = max_u64(most, node->limit.bytes[r] != 0 ? 100 * used / node->limit.bytes[r] : 0);
+    }
+    return (uint32_t)min_u64(most, 100);
+}
+
+/* Returns the best node that offers to take the group, or NULL.  A copy that has begun comes first,
+ * then a zone with few of the voters, and then the emptiest node. */
+static const struct member *choose(const struct cluster *cluster, const struct replica *replica,
+                                   struct migration *migration)
+{
+    const struct member *best = NULL;
+    uint32_t lowest = UINT32_MAX;
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        const struct member *member = &cluster->members.items[i];
+        const struct migration_node *node = node_of(migration, member);
+        if (member->state != MEMBER_ACTIVE || (node != NULL && node->should_hold) ||
+            liveness_of(cluster, member->number) >= (node != NULL ? NODE_DEAD : NODE_SUSPECT) ||
+            intake_verdict_of(cluster, member->number, replica->group) != INTAKE_TAKEN) {
+            continue;
+        }
+        uint32_t cost = (uint32_t)(node == NULL) << 16 |
+                        voters_in_zone(cluster, migration, member->zone) << 8 |
+                        percent_full(&footprints_of(cluster, member)->node);
+        best = cost < lowest ? member : best;
+        lowest = cost < lowest ? cost : lowest;
+    }
+    return best;
+}
+
+/* Takes one lost voter out of the goal, if there is any. */
+static void lost_voter_release(const struct cluster *cluster, struct migration *migration)
+{
+    for (uint32_t i = 0; i < migration->count; i++) {
+        struct migration_node *node = &migration->nodes[i];
+        if (node->should_vote && !will_vote(cluster, node)) {
+            node->should_hold = node->should_vote = false;
+            return;
+        }
+    }
+}
+
+void substitutes_add(struct cluster *cluster, const struct replica *replica,
+                     struct migration *migration)
+{
+    if (!feature_is_on(cluster->meta.cluster_version, FEATURE_SUBSTITUTES)) {
+        return;
+    }
+    uint32_t voters = 0;
+    for (uint32_t i = 0; i < migration->count; i++) {
+        voters += will_vote(cluster, &migration->nodes[i]);
+    }
+    for (; voters < cluster_targets(cluster)->placement.replicas_count; voters++) {
+        const struct member *member = choose(cluster, replica, migration);
+        if (member == NULL) {
+            return;
+        }
+        struct migration_node *node = node_of(migration, member);
+        if (node == NULL) {
+            ASSERT(migration->count < MIGRATION_NODES_MAX);
+            node = &migration->nodes[migration->count++];
+            *node = (struct migration_node){ .node = member->number,
+                                             .incarnation = member->incarnation,
+                                             .is_alive = true };
+        }
+        /* A substitute may be the second voter, because no share of its own is still to come. */
+        node->should_hold = node->should_vote = node->may_be_second = true;
+        lost_voter_release(cluster, migration);
+    }
+}
