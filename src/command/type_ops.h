@@ -13,6 +13,7 @@
 #include "storage/values/items_large_value.h"
 
 struct call;
+struct command_ctx;
 
 /* The most bytes that one element takes in RDB besides its text, for lengths and a score. */
 enum { RDB_UNIT_BYTES_MAX = 40 };
@@ -85,6 +86,8 @@ struct type_ops {
     /* Sets `out_name` to one of the other keys, if there is any.  The pointer is NULL for types
      * whose values never name other keys. */
     enum links (*links)(const struct kv_entry *entry, struct slice *out_name);
+    /* Gives the other keys the new name of a value with links that was renamed. */
+    void (*relink)(struct command_ctx *ctx, struct slice from, struct slice to);
 };
 
 #define TYPE(ID, id, ...) extern const struct type_ops id##_type_ops;

@@ -151,6 +151,8 @@ struct effects {
 
     uint64_t growth_bytes; /* of the data; after effects_finish */
     bool has_moves;        /* a value was put under another key */
+    /* A rule between two keys was made or changed (COMMAND_LINKS). */
+    bool makes_links;
 
     struct effects_part {
         uint32_t partition;

@@ -853,6 +853,7 @@ uint32_t overlay_run(struct shard *shard, struct replica *replica, struct overla
     if (!any_may_link(requests, count)) {
         replica->last_linking = last_linking;
     }
+    replica->last_rule = shard->effects.makes_links ? replica->window_last : replica->last_rule;
     current_request_end(&shard->current);
     uint64_t now_ns = io_clock_ns(shard->io);
     if (UNLIKELY(now_ns - began_ns > RUN_NS_MAX)) {

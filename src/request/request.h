@@ -103,7 +103,8 @@ struct request {
      * again to keep its place in the order. */
     bool is_regrouped;
     /* True if the write may exceed the memory limit.  It then runs before it is logged, on an
-     * uncommitted layer over the keyspace (an overlay), so that it can still be refused. */
+     * uncommitted layer over the keyspace (an overlay), so that it can still be refused.  It is
+     * also set for a RENAME that may have to reach linked keys, which needs an overlay too. */
     bool may_not_fit;
     /* True only while the leader logs a write with COMMAND_LINKS whose key is known to have
      * none. */

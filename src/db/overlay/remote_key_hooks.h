@@ -122,6 +122,13 @@ static inline struct remote *remote_of(const struct command_ctx *ctx)
     return ctx->effects != NULL ? ctx->effects->remote : NULL;
 }
 
+/* Returns true if the command runs where all partitions are, which needs a cluster of one group. */
+static inline bool command_sees_all_keys(const struct command_ctx *ctx)
+{
+    uint32_t count = ctx->effects != NULL ? ctx->effects->range.count : 0;
+    return remote_of(ctx) == NULL && (count == 0 || count == ctx->keyspace->count);
+}
+
 static inline bool remote_need_key(const struct effects *effects, struct effects_key key)
 {
     return LIKELY(effects->remote == NULL) || effects->remote->need_key(effects->remote, key);

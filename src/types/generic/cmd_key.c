@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "command/args.h"
 #include "db/notify/notify.h"
+#include "db/overlay/remote_key_hooks.h"
 #include "storage/kv/kv_entry.h"
 #include "types/generic/commands.h"
 #include "types/generic/value_dispatch.h"
@@ -46,6 +47,23 @@ void type_command(struct command_ctx *ctx)
 
 /* ── moving and copying ──────────────────────────────────────────────────────────────────────── */
 
+/* Returns true if other keys know the source of a RENAME by its old name, and names one of them.
+ * They know an unfinished key by the new one. */
+static bool is_linked(const struct command_ctx *ctx, const struct kv_entry *entry,
+                      struct slice *out_other)
+{
+    return value_links(entry, out_other) != LINKS_NONE &&
+           !slice_equal(ctx->argv[1], ctx->argv[2]) &&
+           !slice_begins(database_bare(ctx->argv[1]), UNFINISHED_KEY_PREFIX);
+}
+
+/* A logged command must stay in its partition, and an overlay in its group. */
+static bool may_relink(const struct command_ctx *ctx)
+{
+    return command_has(ctx, FEATURE_RENAMED_RULES) && command_sees_all_keys(ctx) &&
+           (ctx->effects != NULL || ctx->logged_under == 0);
+}
+
 /* The entry to rename; NULL when the error has been written. */
 static const struct kv_entry *rename_source(struct command_ctx *ctx)
 {
@@ -53,10 +71,7 @@ static const struct kv_entry *rename_source(struct command_ctx *ctx)
     struct slice other;
     if (entry == NULL) {
         reply_error(ctx->reply, "ERR no such key");
-    } else if (value_links(entry, &other) != LINKS_NONE &&
-               !slice_equal(ctx->argv[1], ctx->argv[2]) &&
-               !slice_begins(database_bare(ctx->argv[1]), UNFINISHED_KEY_PREFIX)) {
-        /* The other end would keep the old name.  It knows an unfinished key by the new one. */
+    } else if (is_linked(ctx, entry, &other) && !may_relink(ctx)) {
         reply_errorf(ctx->reply,
                      "ERR a key with a compaction rule cannot be renamed; run TS.DELETERULE for it "
                      "and '%.*s' first",
@@ -73,7 +88,11 @@ static void rename_to(struct command_ctx *ctx, const struct kv_entry *entry)
     if (!slice_equal(from, to)) {
         int old_type = notify_renewing(ctx, to);
         enum kv_type type = kv_entry_type(entry);
+        bool has_links = is_linked(ctx, entry, &(struct slice){ 0 });
         db_move(ctx, from, to, entry);
+        if (has_links) {
+            type_ops_of(type)->relink(ctx, from, to);
+        }
         notify(ctx, NOTIFY_RENAME_FROM, from);
         notify(ctx, NOTIFY_RENAME_TO, to);
         notify_replaced(ctx, to, old_type, type);

@@ -99,7 +99,7 @@ static const char *walk_reply(struct walk *walk, struct label_reader reader)
 
 void label_walk_reply(struct command_ctx *ctx, struct label_reader reader)
 {
-    if (!series_sees_all_keys(ctx)) {
+    if (!command_sees_all_keys(ctx)) {
         reply_error(ctx->reply, "ERR TSDB: with several groups, a query by labels cannot run in a "
                                 "script or before a write; send it alone");
         return;

@@ -144,11 +144,60 @@ enum series_peek series_latest(struct command_ctx *ctx, struct slice key, struct
     return SERIES_PEEK_FOUND;
 }
 
+static void note_linking(const struct command_ctx *ctx)
+{
+    if (ctx->effects != NULL) {
+        ctx->effects->makes_links = true;
+    }
+}
+
 void series_store_links(struct command_ctx *ctx, struct slice key, struct slice links)
 {
+    note_linking(ctx);
     CLEANUP(buffer_free) struct buffer said = { 0 };
     struct slice argv[] = { { 0 }, key, slice_from("links"), links };
     (void)step(ctx, OPCODE_ts__step, ARRAY_COUNT(argv), argv, &said, /* is_awaited= */ false);
+}
+
+/* Replaces the name `old` in the links of the series that `name` stands for in those of `key`.  A
+ * rule for the key that was overwritten gives way. */
+static void relink_end(struct command_ctx *ctx, struct slice key, struct slice name,
+                       struct slice old)
+{
+    CLEANUP(buffer_free) struct buffer before = { 0 };
+    CLEANUP(buffer_free) struct buffer after = { 0 };
+    CLEANUP(buffer_free) struct buffer room = { 0 };
+    (void)peek_beside(ctx, key, name, &before);
+    struct series_links links = series_links_of(buffer_slice(&before));
+    struct slice own = database_bare(key);
+    struct series_rule rule;
+    bool is_source = series_links_find(links, old, &rule);
+    if (!is_source && !has_source(links, old)) {
+        return;
+    }
+    struct slice source = has_source(links, old) ? own : links.source;
+    series_links_begin(&after, links.has_source ? &source : NULL);
+    while (series_links_next(&links, &rule)) {
+        if (!is_source || !slice_equal(rule.destination, own)) {
+            rule.destination = slice_equal(rule.destination, old) ? own : rule.destination;
+            series_links_add(&after, &rule);
+        }
+    }
+    series_store_links(ctx, key_beside(key, name, &room), buffer_slice(&after));
+}
+
+void series_relink(struct command_ctx *ctx, struct slice from, struct slice to)
+{
+    CLEANUP(buffer_free) struct buffer own = { 0 };
+    (void)series_peek_links(ctx, to, &own);
+    struct series_links links = series_links_of(buffer_slice(&own));
+    note_linking(ctx);
+    if (links.has_source) {
+        relink_end(ctx, to, links.source, database_bare(from));
+    }
+    for (struct series_rule rule; series_links_next(&links, &rule);) {
+        relink_end(ctx, to, rule.destination, database_bare(from));
+    }
 }
 
 /* ── samples ─────────────────────────────────────────────────────────────────────────────────── */

@@ -35,13 +35,6 @@ static inline bool series_is_remote(const struct command_ctx *ctx)
     return remote_of(ctx) != NULL;
 }
 
-/* Returns true if the command runs where all partitions are, which needs a cluster of one group. */
-static inline bool series_sees_all_keys(const struct command_ctx *ctx)
-{
-    uint32_t count = ctx->effects != NULL ? ctx->effects->range.count : 0;
-    return !series_is_remote(ctx) && (count == 0 || count == ctx->keyspace->count);
-}
-
 /* The next three functions may be called only by commands with COMMAND_OTHER_KEYS in their effect.
  * This one appends the links of `key` to `out`. */
 enum series_peek series_peek_links(struct command_ctx *ctx, struct slice key, struct buffer *out);
@@ -52,6 +45,9 @@ enum series_peek series_latest(struct command_ctx *ctx, struct slice key,
                                struct series_sample *out);
 
 void series_store_links(struct command_ctx *ctx, struct slice key, struct slice links);
+/* Gives the other ends of its live rules the new name of a series that was just renamed.  It needs
+ * all partitions. */
+void series_relink(struct command_ctx *ctx, struct slice from, struct slice to);
 /* Applies the changes of the source `key` to its destinations. */
 void series_deliver(struct command_ctx *ctx, struct slice key, struct slice changes);
 

@@ -6,6 +6,7 @@
 #include "storage/series/series_rules.h"
 #include "types/timeseries/series_emit.h"
 #include "types/timeseries/series_rdb.h"
+#include "types/timeseries/series_steps.h"
 
 static enum links links_of(const struct kv_entry *entry, struct slice *out_name)
 {
@@ -28,4 +29,5 @@ const struct type_ops timeseries_type_ops = {
     .emit = series_emit,
     .is_emitted_whole = true,
     .links = links_of,
+    .relink = series_relink,
 };

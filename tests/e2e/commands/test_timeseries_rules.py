@@ -159,7 +159,8 @@ class OneNode(Case):
         self.says(RULE + "TS.ADD a 1 1; COPY a c; TS.ADD c 50 1; TS.RANGE b - +", [])
         self.assertEqual((self.links("a"), self.links("b"), self.links("c")),
                          ((None, [b"b"]), (b"a", []), (None, [])))
-        self.says("RENAME a x; RENAMENX b x; RENAME a a", None, None, b"OK")
+        self.says("RENAME c x; RENAMENX b x; RENAME a a; RENAME x c", b"OK", 0, b"OK", b"OK")
+        self.assertEqual(self.links("b"), (b"a", []))
         self.says("DEL b; TS.CREATE b; TS.ADD a 20 2; TS.RANGE b - + LATEST", [])
         self.assertEqual(self.links("a"), (None, []))
         self.says("TS.CREATERULE a b AGGREGATION max 10; TS.MADD a 31 3 a 40 4; TS.RANGE b - +",
@@ -169,10 +170,44 @@ class OneNode(Case):
                   [30, b"3"], b"OK", b"OK", None)
         self.says("SET b text; TS.ADD c 90 1; GET b", 90, b"text")
 
-    def test_rename_names_the_half_that_is_hidden(self) -> None:
-        self.says(RULE + "COPY b c; DEL b", 1)
-        self.assertIn("'b'", repr(self.call("RENAME", "a", "x")))
-        self.assertIn("'a'", repr(self.call("RENAME", "c", "x")))
+    def test_a_rule_goes_on_when_its_ends_are_renamed(self) -> None:
+        """Alone, in a script and in MULTI; within a partition and out of it.  A copy that follows
+        the feed ends the same."""
+        copy = self.enterContext(wire.Client(self.enterContext(harness.Server(*OPTIONS)).port))
+        feed = Feed(self, SERVER.port)
+        feed.line()
+        rng = random.Random(1)
+        for n in range(24):
+            a, b, c, x, y = (f"{{{n}}}{name}" if n % 2 else f"{n}{name}" for name in "abcxy")
+            first = [*create(a, {b: ("sum", 10, 0), c: ("max", 10, 0)}), ("TS.ADD", a, 1, 1)]
+            renames = [("RENAME", a, x), ("RENAMENX", b, y)]
+            if n % 4 < 2:
+                self.client.pipeline(first)
+                self.assertEqual(run_somehow(self.client, rng, renames), [b"OK", 1])
+            else:
+                self.assertEqual(self.client.pipeline(first + renames)[-2:], [b"OK", 1])
+            self.says(f"TS.MADD {x} 2 2 {x} 10 4; TS.RANGE {y} - +; TS.RANGE {c} - + LATEST",
+                      [[0, b"3"]], [[0, b"2"], [10, b"4"]])
+            self.assertEqual([self.links(key) for key in (x, y, c)],
+                             [(None, [y.encode(), c.encode()]), (x.encode(), []), (x.encode(), [])])
+            self.call("SET", "mark", n)
+            copy.pipeline([[base64.b64decode(word["base64"]) if isinstance(word, dict) else word
+                            for word in words] for words in commands_of(feed.until("mark"))])
+            for key in (a, b, c, x, y):
+                self.assertEqual(copy.call("DUMP", key), self.call("DUMP", key), key)
+
+    def test_a_rename_that_overwrites_an_end_stops_its_rule(self) -> None:
+        self.says(RULE + "TS.CREATE c; TS.CREATERULE a c AGGREGATION max 10; RENAME b c;"
+                  "TS.MADD a 1 1 a 2 2 a 10 1; TS.RANGE c - +", [[0, b"3"]])
+        self.assertEqual(self.links("a"), (None, [b"c"]))
+        self.says("RENAME a c; TS.ADD c 20 1; TS.RANGE c 10 +", [[10, b"1"], [20, b"1"]])
+        self.assertEqual(self.links("c"), (None, []))
+
+    def test_a_rename_within_a_partition_logs_no_value(self) -> None:
+        self.call("SET", "{a}x", os.urandom(1 << 20))
+        before = info(SERVER, "aof_current_size")
+        self.says("RENAME {a}x {a}y;" + RULE + "RENAME {a}y {a}z", b"OK")
+        self.assertLess(info(SERVER, "aof_current_size") - before, 10000)
 
     def test_a_client_takes_no_steps(self) -> None:
         self.addCleanup(self.call, "ACL", "DELUSER", "sensor")
@@ -245,9 +280,10 @@ class OnDisk(Case):
     def test_either_end_is_read_from_disk(self) -> None:
         for groups in 1, 4:
             with cluster.Quick(3, *OPTIONS, "--max-data", "1gb", groups=groups) as nodes:
-                self.run_cold([self.enterContext(wire.Client(node.port)) for node in nodes.nodes])
+                self.run_cold([self.enterContext(wire.Client(node.port)) for node in nodes.nodes],
+                              groups)
 
-    def run_cold(self, clients: list[wire.Client]) -> None:
+    def run_cold(self, clients: list[wire.Client], groups: int) -> None:
         def cold(*words: Any) -> Any:
             self.assertGreater(sum(client.call("DEBUG", "UNLOAD") for client in clients
                                    if client.call("SAVE") == b"OK"), 0)
@@ -261,7 +297,9 @@ class OnDisk(Case):
             self.assertEqual(cold("TS.RANGE", key, "-", "+", "LATEST"),
                              [[start, b"1"] for start in range(10, at + 1, 10)])
             self.assertEqual(figures(cold("TS.INFO", key))[b"sourceKey"], b"k")
-        self.assertIsInstance(cold("RENAME", "k", "{k}x"), wire.Error)
+        self.assertEqual(cold("RENAME", "k", "{k}x") == b"OK", groups == 1)
+        self.assertEqual(figures(cold("TS.INFO", "to0"))[b"sourceKey"],
+                         b"{k}x" if groups == 1 else b"k")
 
 
 class Groups(Case):
@@ -277,6 +315,11 @@ class Groups(Case):
 
     def test_late_samples_in_one_command(self) -> None:
         self.late_samples(0)
+
+    def test_rename_names_the_half_that_is_hidden(self) -> None:
+        self.says(RULE + "COPY b c; DEL b", 1)
+        self.assertIn("'b'", repr(self.call("RENAME", "a", "x")))
+        self.assertIn("'a'", repr(self.call("RENAME", "c", "x")))
 
     def test_no_bucket_is_lost_with_a_node(self) -> None:
         """The node dies amid a pipeline.  Whatever came of that, buckets and samples agree."""

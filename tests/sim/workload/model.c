@@ -194,6 +194,14 @@ static void reply_is(struct model *model, const char *resp)
     reply_take(model);
 }
 
+/* Whether a RENAME could not reach the other end of a rule (edge-cases/TIMESERIES.md). */
+static bool is_rename_confined(const struct model *model, const struct step *step)
+{
+    return step->reply.type != 0 && value_cluster_error(&step->reply) == NULL
+               ? value_is_error(&step->reply, "compaction rule")
+               : model->life->groups > 1;
+}
+
 /* Runs the words for a step.  `protocol` is the one in which the cluster has answered it. */
 static void run(struct model *model, const struct step *step, enum protocol protocol, uint32_t argc,
                 const struct slice *argv)
@@ -212,6 +220,10 @@ static void run(struct model *model, const struct step *step, enum protocol prot
         .stats = &stats,
         .arena = &model->arena,
     };
+    if (step_is_among(step, " rename renamenx ")) {
+        ctx.logged_under = is_rename_confined(model, step) ? VERSION_NEWEST : 0;
+        used = (uint32_t)((UINT64_C(1) << model->life->plan.names_count) - 1);
+    }
     ASSERT(command_check(ctx.command, argc, argv) == COMMAND_FITS);
     reply_begin(&reply, protocol, &model->out, (struct slice){ NULL, 0 });
     kv_set_time(model->kv, model->now_ms);

@@ -470,7 +470,7 @@ static ALWAYS_INLINE bool bears_on_growth(const struct request *request)
 }
 
 /* Estimates how much memory a write of one partition needs, and sets request->may_not_fit if that
- * cannot be reserved. */
+ * cannot be reserved, or if the write may rename a key with links. */
 static struct growth estimate(struct dispatch *dispatch, const struct replica *replica,
                               struct request *request)
 {
@@ -488,6 +488,7 @@ static struct growth estimate(struct dispatch *dispatch, const struct replica *r
     request->may_not_fit = growth.bytes > GROWTH_IGNORED_BYTES &&
                            feature_is_on(shard->keyspace.cluster_version, FEATURE_LARGE_REQUESTS) &&
                            !promises_are_safe(shard, replica, growth.bytes);
+    request->may_not_fit |= growth.has_moves && leader_may_move_links(shard, replica, request);
     return growth;
 }
 
