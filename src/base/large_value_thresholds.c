@@ -4,6 +4,7 @@
 #include "base/large_value_thresholds.h"
 
 #include "base/limits.h"
+#include "base/yield_pacing.h"
 
 struct thresholds thresholds = {
     /* By default only the limits of the packed format itself apply. */
@@ -28,4 +29,5 @@ struct thresholds thresholds = {
     .contended_waits = 2,
     .skipping_requests = 64,
     .script_rest_calls = 255,
+    .search_slice_bytes = PACE_SLICE_BYTES,
 };

@@ -70,6 +70,8 @@ struct thresholds {
     uint32_t skipping_requests;
     /* The longest back-off, in calls of a script, between two attempts to run it read-only. */
     uint32_t script_rest_calls;
+    /* The work of a query or of indexing in one time slice, at most PACE_SLICE_BYTES. */
+    uint32_t search_slice_bytes;
 };
 
 extern struct thresholds thresholds;

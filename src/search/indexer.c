@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/memory_checksum.h"
 #include "search/index/index.h"
+#include "search/index_snapshot.h"
 #include "search/result/index_filter_evaluation.h"
 
 enum { FREED_MARKS = 8192 };
@@ -125,14 +126,26 @@ void indexer_walk_end(struct indexer *indexer, uint32_t partition)
 
 /* ── jobs ────────────────────────────────────────────────────────────────────────────────────── */
 
-/* Updates the index with the current value of a queued key.  Expired keys are indexed too, because
- * the clock may be set back; queries filter them out themselves. */
-static void key_index(struct indexer *indexer, const struct mark *mark)
+/* Returns the entry of a queued key, as of `snapshot` unless that is NULL.  Expired keys are
+ * indexed too, because the clock may be set back; queries filter them out themselves. */
+static const struct kv_entry *entry_to_index(struct indexer *indexer, const struct mark *mark,
+                                             const struct index_snapshot *snapshot)
+{
+    struct slice key = queued_key_name(mark);
+    if (snapshot != NULL && read_view_has_changed(snapshot->keys, key, mark->hash)) {
+        indexer->marked += key_queue_add(&indexer->marks, key, mark->hash, mark->partition);
+        return read_view_find(snapshot->keys, mark->partition, key, mark->hash, /* now_ms= */ 0);
+    }
+    return kv_find(indexer->shared->keyspace->partitions[mark->partition], key, mark->hash,
+                   /* now_ms= */ 0);
+}
+
+static void key_index(struct indexer *indexer, const struct mark *mark,
+                      const struct index_snapshot *snapshot)
 {
     const struct local_index *index = &indexer->index;
-    const struct kv *kv = indexer->shared->keyspace->partitions[mark->partition];
     uint64_t broken = seals_broken - indexer->foreign_checksum_failures;
-    const struct kv_entry *entry = kv_find(kv, queued_key_name(mark), mark->hash, /* now_ms= */ 0);
+    const struct kv_entry *entry = entry_to_index(indexer, mark, snapshot);
     bool fields_expire = entry != NULL && kv_entry_due_ms(entry) != kv_entry_expire_ms(entry);
     struct slice key = queued_key_name(mark);
     struct search_record record;
@@ -170,7 +183,7 @@ static void mark_run(struct indexer *indexer)
     uint32_t partition = 0;
     if (!index_find_stale(indexer->index.contents, indexer->now_ms, &key, &partition)) {
         struct mark *next = key_queue_take(&indexer->marks);
-        key_index(indexer, next);
+        key_index(indexer, next, indexer->pending);
         indexer->removals -= next->is_removal;
         indexer->indexed++;
         mem_free(next);
@@ -178,7 +191,7 @@ static void mark_run(struct indexer *indexer)
     }
     struct mark *mark =
         queued_key_new(key, keyspace_hash(indexer->shared->keyspace, key), partition);
-    key_index(indexer, mark);
+    key_index(indexer, mark, indexer->pending);
     mem_free(mark);
 }
 
@@ -220,7 +233,7 @@ static void found_run(struct indexer *indexer)
     }
     struct mark *mark = key_queue_take(&indexer->found);
     indexer->shared->found--;
-    key_index(indexer, mark);
+    key_index(indexer, mark, /* snapshot= */ NULL);
     indexer->unread[mark->partition]--;
     finish_if_read(indexer, mark->partition);
     mem_free(mark);
@@ -229,7 +242,8 @@ static void found_run(struct indexer *indexer)
 bool indexer_has_job(const struct indexer *indexer, enum indexer_job job)
 {
     if (job == JOB_MARK) {
-        return indexer->marks.count > 0 || has_stale(indexer, indexer->now_ms);
+        return indexer->marks.count > 0 || has_stale(indexer, indexer->now_ms) ||
+               index_snapshots_are_due(indexer);
     }
     return job == JOB_BUILD ? indexer->in_phase[BUILD_PENDING] > 0 ||
                                   (indexer->found.count > 0 && indexer->shared->has_room &&
@@ -241,7 +255,7 @@ bool indexer_has_job(const struct indexer *indexer, enum indexer_job job)
 void indexer_run_job(struct indexer *indexer, enum indexer_job job)
 {
     if (job == JOB_MARK) {
-        mark_run(indexer);
+        (index_snapshots_are_due(indexer) ? index_snapshots_advance : mark_run)(indexer);
     } else if (job == JOB_BUILD) {
         (indexer->in_phase[BUILD_PENDING] > 0 ? clear_run : found_run)(indexer);
     } else {
@@ -275,15 +289,21 @@ enum index_state indexer_build(const struct indexer *indexer, uint32_t first, ui
     return INDEX_READY;
 }
 
-enum index_state indexer_state(struct indexer *indexer, uint64_t ticket, uint32_t first,
-                               uint32_t count, uint64_t now_ms)
+bool indexer_has_reached(const struct indexer *indexer, uint64_t marked, uint64_t now_ms)
+{
+    return indexer->indexed >= marked && !has_stale(indexer, now_ms);
+}
+
+enum index_state indexer_state(struct indexer *indexer, uint32_t first, uint32_t count,
+                               uint64_t now_ms)
 {
     enum index_state state = indexer_build(indexer, first, count);
+    bool is_awaited = indexer->queued != NULL || indexer->pending != NULL;
     if (state != INDEX_DROPPED &&
-        (now_ms > indexer->now_ms || !has_stale(indexer, indexer->now_ms))) {
+        (now_ms > indexer->now_ms || (!is_awaited && !has_stale(indexer, indexer->now_ms)))) {
         indexer->now_ms = now_ms;
     }
-    return state == INDEX_READY && (indexer->indexed < ticket || has_stale(indexer, now_ms))
+    return state == INDEX_READY && !indexer_has_reached(indexer, indexer->marked, now_ms)
                ? INDEX_BEHIND
                : state;
 }

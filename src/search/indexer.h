@@ -5,7 +5,8 @@
  * To build a partition, the index first removes its old documents of that partition, and then
  * indexes the keys that a keyspace scan finds (index_build_key_scan.h).  Writes to the partition
  * are queued for indexing from the end of that removal.  Every job reads its key's current value,
- * so it does not matter whether the scan or a write reaches a key first.
+ * so it does not matter whether the scan or a write reaches a key first.  Only for a pending
+ * snapshot (index_snapshot.h) may a job read an earlier value, and it then queues the key again.
  *
  * Read next: local_indexes.c, which decides when jobs run.
  */
@@ -31,13 +32,14 @@ enum build_phase {
     BUILD_PHASES,
 };
 
+struct index_snapshot;
 struct indexer;
 
 /* The state that all indexes of a node share, mainly the keyspace scan that feeds their builds. */
 struct indexer_shared {
     struct keyspace *keyspace;
     bool has_room;
-    /* Called when the keyspace scan has queued a key for an index. */
+    /* Called when the keyspace scan or a snapshot has work for an index. */
     void (*wake)(struct indexer *indexer);
 
     /* The indexes that have partitions to build. */
@@ -68,6 +70,10 @@ struct indexer {
     /* The time by which hash fields count as expired.  It comes from queries, not from this node's
      * clock. */
     uint64_t now_ms;
+    /* The snapshots that are in these two states, or NULL.  The queries own them. */
+    struct index_snapshot *queued, *pending;
+    /* The number of snapshots that are pending or ready. */
+    uint32_t open_snapshots;
 
     /* The enum build_phase of each partition. */
     uint8_t phases[PARTITIONS_MAX];
@@ -139,9 +145,12 @@ bool indexer_has_job(const struct indexer *indexer, enum indexer_job job);
  * no other job of this index may start meanwhile. */
 void indexer_run_job(struct indexer *indexer, enum indexer_job job);
 
+/* Returns true if the first `marked` written keys are indexed, and no hash is indexed with a field
+ * that has expired by now_ms. */
+bool indexer_has_reached(const struct indexer *indexer, uint64_t marked, uint64_t now_ms);
 /* Returns the state of the build in `count` partitions from `first`.  This function and the next
  * two implement local_index_build, local_index_state and local_index_progress. */
 enum index_state indexer_build(const struct indexer *indexer, uint32_t first, uint32_t count);
-enum index_state indexer_state(struct indexer *indexer, uint64_t ticket, uint32_t first,
-                               uint32_t count, uint64_t now_ms);
+enum index_state indexer_state(struct indexer *indexer, uint32_t first, uint32_t count,
+                               uint64_t now_ms);
 struct index_progress indexer_progress(const struct indexer *indexer);

@@ -11,6 +11,7 @@
 #include "base/assert.h"
 #include "base/compare.h"
 #include "base/database_prefix.h"
+#include "base/large_value_thresholds.h"
 #include "base/list.h"
 #include "base/memory_checksum.h"
 #include "io/linux/io_fiber.h"
@@ -305,7 +306,7 @@ static void walk_turn(struct indexes *indexes)
 static uint64_t slice_run(struct indexes *indexes)
 {
     uint64_t backlog = 0;
-    indexes->spent_bytes = 0;
+    indexes->spent_bytes = PACE_SLICE_BYTES - thresholds.search_slice_bytes;
     indexes->is_slice_over = false;
     while (!indexes->is_slice_over && indexes_have_work(indexes)) {
         if (indexes->busy.next == &indexes->walk_in_busy) {
@@ -676,15 +677,10 @@ void local_index_unpin(struct local_index *index)
     }
 }
 
-uint64_t local_index_ticket(const struct local_index *index)
+enum index_state local_index_state(struct local_index *index, uint32_t first, uint32_t count,
+                                   uint64_t now_ms)
 {
-    return kept_of(index)->indexer.marked;
-}
-
-enum index_state local_index_state(struct local_index *index, uint64_t ticket, uint32_t first,
-                                   uint32_t count, uint64_t now_ms)
-{
-    enum index_state state = indexer_state(&kept_of(index)->indexer, ticket, first, count, now_ms);
+    enum index_state state = indexer_state(&kept_of(index)->indexer, first, count, now_ms);
     if (state == INDEX_BEHIND) {
         /* The index must be woken here, because the expiry of a hash field causes no change
          * notification. */

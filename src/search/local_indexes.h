@@ -14,7 +14,8 @@
  * FT.ALTER builds a second index.  The *former* index is still updated until the new index has
  * caught up with it, or until memory runs low.
  *
- * Read next: index_definitions.h, index/index.h, services/search/index_catalog.h.
+ * Read next: index_definitions.h, index_snapshot.h, index/index.h,
+ * services/search/index_catalog.h.
  */
 #pragma once
 
@@ -79,10 +80,6 @@ struct local_index *local_index_former(const struct local_index *index);
 void local_index_pin(struct local_index *index);
 void local_index_unpin(struct local_index *index);
 
-/* Returns a ticket that stands for all writes that this node has applied so far.  local_index_state
- * tells whether they have been indexed. */
-uint64_t local_index_ticket(const struct local_index *index);
-
 enum index_state {
     INDEX_READY,
     /* Some written keys have not been indexed yet. */
@@ -97,11 +94,11 @@ enum index_state {
     INDEX_NO_STEMMER,
     INDEX_DROPPED,
 };
-/* Returns INDEX_READY if a query that starts now sees all writes applied before `ticket` was taken
- * (local_index_ticket) in the `count` partitions from `first`, or else the reason why not.  A
- * partition that this node does not hold counts as empty. */
-enum index_state local_index_state(struct local_index *index, uint64_t ticket, uint32_t first,
-                                   uint32_t count, uint64_t now_ms);
+/* Returns INDEX_READY if the index is built in the `count` partitions from `first` and has all
+ * writes that this node has applied, or else the reason why not.  A partition that this node does
+ * not hold counts as empty. */
+enum index_state local_index_state(struct local_index *index, uint32_t first, uint32_t count,
+                                   uint64_t now_ms);
 /* Returns the state of the index's build in the `count` partitions from `first`.  It ignores recent
  * writes, so it never returns INDEX_BEHIND. */
 enum index_state local_index_build(const struct local_index *index, uint32_t first, uint32_t count);

@@ -462,7 +462,6 @@ struct matcher *compile_query(struct compiled *compiled, const struct index_view
 struct matcher *compile_keys(struct compiled *compiled, const struct index_view *view,
                              const struct search_query *query)
 {
-    ASSERT(view->generation == view->index->generation);
     struct compiler compiler = { .compiled = compiled, .view = view };
     struct matcher *matcher = new_matcher(&compiler, MATCHER_KEYS);
     struct id_set *ids = &matcher->range.ids;
@@ -470,7 +469,8 @@ struct matcher *compile_keys(struct compiled *compiled, const struct index_view 
     *ids = id_set_of(compiled_alloc(compiled, id_set_bytes(matcher->most, view->id_end)),
                      matcher->most, view->id_end);
     for (uint32_t i = 0; i < query->key_count; i++) {
-        const struct index_document *document = index_find(view->index, query->keys[i]);
+        const struct index_document *document =
+            index_find(view->index, query->keys[i], view->generation);
         if (document != NULL) {
             id_set_add(ids, document->link.id);
         }

@@ -26,9 +26,7 @@ void *compiled_alloc(struct compiled *compiled, size_t size);
 struct matcher *compile_query(struct compiled *compiled, const struct index_view *view,
                               const struct search_query *query, const uint64_t *statistics,
                               struct search_error *error);
-/* Returns a matcher for the documents of the keys that the query lists (INKEYS).  A lookup by key
- * finds only current documents, so the caller must not have yielded since it opened `view`, its
- * snapshot of the index. */
+/* Returns a matcher for the documents of the keys that the query lists (INKEYS). */
 struct matcher *compile_keys(struct compiled *compiled, const struct index_view *view,
                              const struct search_query *query);
 struct matcher *compile_both(struct compiled *compiled, const struct index_view *view,

@@ -129,9 +129,7 @@ static bool free_last_slot(struct search_index *index)
     }
     struct index_slot *slot = index_slot(index, index->slots.count - 1);
     if (slot->document != NULL) {
-        if (!slot->has_ended) {
-            chains_remove(&index->bytes, &index->keys, &slot->document->link);
-        }
+        chains_remove(&index->bytes, &index->keys, &slot->document->link);
         free_document(index, slot->document);
     }
     paged_array_pop(&index->bytes, &index->slots, sizeof(*slot));
@@ -176,12 +174,15 @@ static uint32_t hash_of(const struct search_index *index, struct slice key)
     return (uint32_t)hash_key(key, index->terms.seed);
 }
 
-struct index_document *index_find(const struct search_index *index, struct slice key)
+struct index_document *index_find(const struct search_index *index, struct slice key,
+                                  uint64_t generation)
 {
     uint32_t hash = hash_of(index, key);
     for (struct chain_link *at = chains_find(&index->keys, hash); at != NULL; at = at->next) {
         struct index_document *document = (struct index_document *)at;
-        if (at->hash == hash && slice_equal(document_part(document, DOCUMENT_KEY), key)) {
+        if (at->hash == hash && document->ended > generation &&
+            (generation == index->generation || index_slot(index, at->id)->born <= generation) &&
+            slice_equal(document_part(document, DOCUMENT_KEY), key)) {
             return document;
         }
     }
@@ -218,6 +219,24 @@ static void follow_record(struct search_index *index, struct index_document *doc
     document->stale_ms = record->stale_ms;
 }
 
+/* Returns true if the document would appear in an open view, or vanish from it, if its expiry time
+ * were changed in place. */
+static bool is_expiry_visible(const struct search_index *index,
+                              const struct index_document *document, uint64_t expire_ms)
+{
+    if (document->expire_ms == expire_ms) {
+        return false;
+    }
+    for (const struct list *at = index->views.next; at != &index->views; at = at->next) {
+        uint64_t now_ms = OWNER_OF((uintptr_t)at, struct index_view, node)->now_ms;
+        if ((expire_ms != KV_NO_EXPIRY && expire_ms <= now_ms) ||
+            (document->expire_ms != KV_NO_EXPIRY && document->expire_ms <= now_ms)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void count_document(struct search_index *index, const struct index_slot *slot, int change)
 {
     struct index_counts *counts = &index->partitions[slot->partition].counts;
@@ -246,6 +265,7 @@ static bool remove_document(struct search_index *index, struct index_document *d
             return false;
         }
     }
+    chains_remove(&index->bytes, &index->keys, &document->link);
     if (is_fit(index, document)) {
         invert_remove(index, document, pace);
     }
@@ -268,7 +288,6 @@ static void end_document(struct search_index *index, struct index_document *docu
     count_document(index, slot, -1);
     reschedule(index, &index->expiring, id, document->expire_ms, KV_NO_EXPIRY);
     reschedule(index, &index->going_stale, id, document->stale_ms, KV_NO_EXPIRY);
-    chains_remove(&index->bytes, &index->keys, &document->link);
     remove_document(index, document, pace);
 }
 
@@ -356,8 +375,9 @@ void index_put(struct search_index *index, struct slice key, uint32_t partition,
     const struct search_field *unfit =
         record->is_excluded ? NULL : invert_read(index, record, pace);
     bool is_wanted = unfit == NULL && !record->is_excluded;
-    struct index_document *old = index_find(index, key);
-    if (is_wanted && old != NULL && is_fit(index, old) && old->digest == index->scratch.digest) {
+    struct index_document *old = index_find(index, key, index->generation);
+    if (is_wanted && old != NULL && is_fit(index, old) && old->digest == index->scratch.digest &&
+        !is_expiry_visible(index, old, record->expire_ms)) {
         follow_record(index, old, record);
         end_write(index, pace);
         return;
@@ -396,7 +416,7 @@ void index_put(struct search_index *index, struct slice key, uint32_t partition,
 void index_remove(struct search_index *index, struct slice key, struct pace *pace)
 {
     begin_write(index);
-    struct index_document *document = index_find(index, key);
+    struct index_document *document = index_find(index, key, index->generation);
     if (document != NULL) {
         index->generation += 1;
         end_document(index, document, pace);

@@ -3,8 +3,8 @@
  * the functions that update them.
  *
  * A document is immutable.  A write *ends* the key's old document and creates a new one in the next
- * *generation*.  A query run (run_query.h) sees the generation at which it started.  An ended
- * document is freed, and its id is reused, as soon as no run can see it.
+ * *generation*.  A query run (run_query.h) sees one generation: the current or a pinned one.  An
+ * ended document is freed, and its id is reused, as soon as no run can see it.
  *
  * Every function that takes a `pace` may pause, that is, yield to the event loop.  Any other
  * function may be called meanwhile, but only one *write* may be in progress at a time.  After a
@@ -17,6 +17,7 @@
 
 #include "search/index/document_field_reader.h"
 
+struct index_view;
 struct mover;
 struct search_index;
 
@@ -79,6 +80,14 @@ bool index_defrag(struct search_index *index, struct mover *mover);
 [[nodiscard]] bool index_find_stale(const struct search_index *index, uint64_t now_ms,
                                     struct slice *out_key, uint32_t *out_partition);
 
+/* ── earlier generations ─────────────────────────────────────────────────────────────────────── */
+
+/* Keeps the current generation for queries at now_ms or an earlier time.  Functions that take such
+ * a pin as `as_of` use the current generation if that is NULL. */
+struct index_view *index_pin(struct search_index *index, uint64_t now_ms);
+/* Frees a pin.  NULL is allowed. */
+void index_unpin(struct index_view *pin);
+
 /* ── figures ─────────────────────────────────────────────────────────────────────────────────── */
 
 struct index_info {
@@ -102,7 +111,6 @@ struct index_info {
 struct index_info index_info(const struct search_index *index,
                              const struct index_partitions *partitions);
 uint64_t index_bytes(const struct search_index *index);
-/* Returns the number of documents in the given partitions that have not expired by now_ms, as of
- * the start of the call. */
-uint64_t index_count(struct search_index *index, const struct index_partitions *partitions,
-                     uint64_t now_ms, struct pace *pace);
+/* Returns the number of documents in the given partitions that have not expired by now_ms. */
+uint64_t index_count(struct search_index *index, const struct index_view *as_of,
+                     const struct index_partitions *partitions, uint64_t now_ms, struct pace *pace);

@@ -5,16 +5,18 @@
 #include "search/index/internal_layout_and_views.h"
 
 #include "base/compare.h"
+#include "base/mem.h"
 
 void index_view_open(struct index_view *view, struct search_index *index,
-                     const struct index_partitions *partitions, uint64_t now_ms, struct pace *pace)
+                     const struct index_view *as_of, const struct index_partitions *partitions,
+                     uint64_t now_ms, struct pace *pace)
 {
     struct tree_item first;
     *view = (struct index_view){
         .index = index,
         .partitions = partitions,
         .pace = pace,
-        .generation = index->generation,
+        .generation = as_of != NULL ? as_of->generation : index->generation,
         .now_ms = now_ms,
         .id_end = (uint32_t)min_u64(index->slots.count, POSTING_END),
         .has_expired = tree_at(&index->expiring, 0, &first) && first.order <= now_ms,
@@ -35,6 +37,22 @@ void index_view_close(struct index_view *view)
     last->next = all;
     list_remove(&view->ended);
     list_remove(&view->node);
+}
+
+struct index_view *index_pin(struct search_index *index, uint64_t now_ms)
+{
+    struct index_view *pin = mem_alloc(sizeof(*pin));
+    index_view_open(pin, index, /* as_of= */ NULL, /* partitions= */ NULL, now_ms,
+                    /* pace= */ NULL);
+    return pin;
+}
+
+void index_unpin(struct index_view *pin)
+{
+    if (pin != NULL) {
+        index_view_close(pin);
+        mem_free(pin);
+    }
 }
 
 void index_walk_begin(struct index_walk *walk, struct search_index *index, const struct tree *tree,
@@ -77,9 +95,26 @@ struct index_counts index_counts(const struct search_index *index,
     return sum;
 }
 
-uint64_t index_count(struct search_index *index, const struct index_partitions *partitions,
-                     uint64_t now_ms, struct pace *pace)
+static uint64_t count_visible(const struct index_view *view)
 {
+    uint64_t count = 0;
+    for (uint32_t id = 1; id < view->id_end && pace_spend(view->pace, 1); id++) {
+        count += index_sees(view, id);
+    }
+    return count;
+}
+
+uint64_t index_count(struct search_index *index, const struct index_view *as_of,
+                     const struct index_partitions *partitions, uint64_t now_ms, struct pace *pace)
+{
+    if (as_of != NULL && as_of->generation != index->generation) {
+        /* `as_of` keeps the documents, so this copy need not be opened. */
+        struct index_view view = *as_of;
+        view.partitions = partitions;
+        view.now_ms = now_ms;
+        view.pace = pace;
+        return count_visible(&view);
+    }
     uint64_t count = index_counts(index, partitions).documents;
     CLEANUP(index_walk_end) struct index_walk walk;
     index_walk_begin(&walk, index, &index->expiring, 0, slice_from(""));

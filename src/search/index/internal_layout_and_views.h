@@ -37,7 +37,7 @@ enum document_part {
 enum { DOCUMENT_VALUES_HEADER_BYTES = 6 };
 
 struct index_document {
-    /* The link in the hash table by key, until the document is replaced or deleted.  link.id is the
+    /* The link in the hash table by key, which also has the ended documents.  link.id is the
      * document's id, which is never 0. */
     struct chain_link link;
     /* The link in its partition's list of documents, or in a list of ended documents once it is
@@ -48,7 +48,7 @@ struct index_document {
     /* A hash of the document's indexed values. */
     uint64_t digest;
     /* The key's version, its expiry time and its next field expiry.  They are updated in place if a
-     * write changes no indexed value. */
+     * write changes no indexed value, and no open view would see a difference. */
     uint64_t version, expire_ms, stale_ms;
     /* The highest weighted frequency of any stem in the document, for TFIDF. */
     float top_frequency;
@@ -151,9 +151,10 @@ static inline struct index_slot *index_slot(const struct search_index *index, ui
     return paged_array_at(&index->slots, id, sizeof(struct index_slot));
 }
 
-/* Returns the key's current document, or NULL if it has none.  The document may be a placeholder
- * for a value that could not be indexed. */
-struct index_document *index_find(const struct search_index *index, struct slice key);
+/* Returns the document that the key has in a generation, which is the current one or that of an
+ * open view, or else NULL.  Only the current one may be a placeholder for an unfit value. */
+struct index_document *index_find(const struct search_index *index, struct slice key,
+                                  uint64_t generation);
 struct index_counts index_counts(const struct search_index *index,
                                  const struct index_partitions *partitions);
 
@@ -207,7 +208,8 @@ struct index_view {
 };
 
 void index_view_open(struct index_view *view, struct search_index *index,
-                     const struct index_partitions *partitions, uint64_t now_ms, struct pace *pace);
+                     const struct index_view *as_of, const struct index_partitions *partitions,
+                     uint64_t now_ms, struct pace *pace);
 void index_view_close(struct index_view *view);
 
 static inline bool index_sees(const struct index_view *view, uint32_t id)

@@ -17,7 +17,7 @@
 #include <math.h>
 
 /* The costs of a run's operations, in the units of pace_spend. */
-enum { COMPARISON_COST = 4, DOCUMENT_COST = 32, TEST_COST = 1024 };
+enum { COMPARISON_COST = 4, DOCUMENT_COST = 32 };
 /* A sorted query finds its hits in batches, with one pass over the matches each.  This is the
  * minimum size of every batch except the first. */
 enum { BATCH_MIN = 16 };
@@ -62,9 +62,6 @@ struct index_run {
      * batch. */
     struct vectors_hits nearest;
 
-    /* A temporary index that holds the one record tested by index_run_test.  It is NULL until the
-     * first test. */
-    struct search_index *trial;
     /* The arena for the run's matchers.  It must be the last member, because index_run_begin does
      * not zero it. */
     struct compiled compiled;
@@ -409,13 +406,12 @@ static bool start(struct index_run *run, struct search_error *error)
     const struct index_search *search = &run->search;
     const struct search_query *query = search->query;
     bool is_ordered = search->order != INDEX_UNORDERED;
-    /* compile_keys and index_count read the current index.  Nothing has yielded yet, so that still
-     * equals the query's snapshot (view). */
     struct matcher *keys = NULL;
     if (query->keys != NULL) {
         keys = compile_keys(&run->compiled, &run->view, query);
     } else if (is_ordered && query->knn == NULL && matches_all(query)) {
-        run->total = index_count(run->view.index, search->partitions, search->now_ms, search->pace);
+        run->total = index_count(run->view.index, &run->view, search->partitions, search->now_ms,
+                                 search->pace);
     }
     prepare_scores(run);
     run->root = compile_query(&run->compiled, &run->view, query, search->statistics, error);
@@ -448,7 +444,8 @@ struct index_run *index_run_begin(struct search_index *index, const struct index
     bool is_by_field = search->order == INDEX_BY_FIELD && search->query->knn == NULL;
     run->search.is_descending &= is_by_field;
     run->sorts_text = is_by_field && search->sort_field->type != SEARCH_NUMERIC;
-    index_view_open(&run->view, index, search->partitions, search->now_ms, search->pace);
+    index_view_open(&run->view, index, search->as_of, search->partitions, search->now_ms,
+                    search->pace);
     if (!start(run, error)) {
         index_run_end(run);
         return NULL;
@@ -513,40 +510,7 @@ uint64_t index_run_total(const struct index_run *run)
 
 uint64_t index_run_bytes(const struct index_run *run)
 {
-    return sizeof(*run) + run->compiled.bytes + run->nearest.count * sizeof(struct vectors_hit) +
-           (run->trial != NULL ? index_bytes(run->trial) : 0);
-}
-
-/* The record is put into a temporary index and the same query runs on that, so no second query
- * evaluator is needed. */
-bool index_run_test(struct index_run *run, struct search_record *record, struct index_hit *hit)
-{
-    struct index_search search = run->search;
-    if (!pace_spend(search.pace, TEST_COST)) {
-        return false;
-    }
-    if (run->trial == NULL) {
-        run->trial = index_new(run->view.index->schema, 1, run->view.index->terms.seed);
-    }
-    index_put(run->trial, run->trial->schema->prefixes[0], 0, record, search.pace);
-    struct search_query query = *search.query;
-    /* The query's key list can be ignored, since the hit's key is known to be in it. */
-    query.keys = NULL;
-    search.query = &query;
-    search.partitions = NULL;
-    search.expected = 1;
-    struct search_error error;
-    struct index_hit found;
-    struct index_run *trial =
-        pace_spend(search.pace, 0) ? index_run_begin(run->trial, &search, &error) : NULL;
-    bool matches = trial != NULL && index_run_next(trial, &found);
-    index_run_end(trial);
-    if (matches) {
-        found.key = hit->key;
-        found.partition = hit->partition;
-        *hit = found;
-    }
-    return matches;
+    return sizeof(*run) + run->compiled.bytes + run->nearest.count * sizeof(struct vectors_hit);
 }
 
 void index_run_end(struct index_run *run)
@@ -555,13 +519,6 @@ void index_run_end(struct index_run *run)
         return;
     }
     index_view_close(&run->view);
-    while (run->trial != NULL) {
-        uint64_t bytes = index_bytes(run->trial);
-        if (index_free_step(run->trial)) {
-            break;
-        }
-        (void)pace_spend(run->search.pace, bytes - index_bytes(run->trial));
-    }
     mem_free(run->nearest.items);
     compiled_free(&run->compiled);
     mem_free(run);
@@ -576,7 +533,7 @@ void index_tags(struct search_index *index, const struct index_search *search,
 {
     struct slice empty = slice_from("");
     CLEANUP(index_view_close) struct index_view view;
-    index_view_open(&view, index, search->partitions, search->now_ms, search->pace);
+    index_view_open(&view, index, search->as_of, search->partitions, search->now_ms, search->pace);
     CLEANUP(index_walk_end) struct index_walk walk;
     index_walk_begin(&walk, index, &index->terms.sorted, terms_order(field->number, empty), empty);
     struct tree_item item;

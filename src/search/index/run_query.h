@@ -1,9 +1,8 @@
 /*
  * run_query.h — one evaluation (a *run*) of a query on an index, as a cursor over its hits.
  *
- * A run sees the documents that the index had when the run started, however long the run or its
- * caller yields.  So a caller that finds that a hit's key has changed can test the new value
- * (index_run_test), and fetch a further hit if it no longer matches.
+ * A run sees one generation of the index, however long the run or its caller yields.  Only the
+ * statistics behind its scores are those of the present.
  */
 #pragma once
 
@@ -50,6 +49,8 @@ struct index_search {
      * `partitions` alone. */
     const uint64_t *statistics;
     struct pace *pace;
+    /* The pinned generation to search, or NULL for the current one. */
+    const struct index_view *as_of;
 };
 
 /* One result of a query.  Its slices are valid until the run ends. */
@@ -84,18 +85,13 @@ struct index_run;
  * the hits that it has returned so far. */
 uint64_t index_run_total(const struct index_run *run);
 uint64_t index_run_bytes(const struct index_run *run);
-/* Returns true if a newer value of the hit's key matches the query; for KNN, if it passes the
- * filter and has a vector.  The hit is then updated, and its sort_text is valid until the next
- * test. */
-[[nodiscard]] bool index_run_test(struct index_run *run, struct search_record *record,
-                                  struct index_hit *hit);
-/* Ends a query run and frees it, which may yield to the event loop.  NULL is allowed. */
+/* Ends a query run and frees it.  NULL is allowed. */
 void index_run_end(struct index_run *run);
 
 /* A callback for each tag, which returns false to stop.  It may yield to the event loop. */
 typedef bool index_tag_fn(void *context, struct slice tag);
 /* Calls `report` in ascending order for each tag that the field has in a document visible to a
- * query.  Only the partitions, the time and the pace of `search` are used. */
+ * query.  Only the generation, partitions, time and pace of `search` are used. */
 void index_tags(struct search_index *index, const struct index_search *search,
                 const struct search_field *field, index_tag_fn *report, void *context);
 

@@ -84,7 +84,7 @@ bool index_statistics(struct search_index *index, const struct search_query *que
     };
     out[STATISTIC_DOCUMENTS] = counts.documents;
     out[STATISTIC_WORDS] = counts.words;
-    index_view_open(&tally.view, index, partitions, /* now_ms= */ 0, pace);
+    index_view_open(&tally.view, index, /* as_of= */ NULL, partitions, /* now_ms= */ 0, pace);
     tally_words(&tally, query->root);
     index_view_close(&tally.view);
     buffer_free(&tally.word);

@@ -11,7 +11,6 @@
 #include "base/mem.h"
 #include "search/result/expression_eval.h"
 #include "search/result/grouper.h"
-#include "search/result/index_filter_evaluation.h"
 #include "search/result/load_fields_into_row.h"
 #include "search/result/sorter.h"
 #include "search/result/tagvals.h"
@@ -26,11 +25,8 @@ struct scan {
     const struct plan_stage *stage;
     struct index_run *run;
     uint64_t run_bytes;
-    /* The number of hits whose keys changed during the query and no longer match. */
+    /* The number of hits whose keys could not be read. */
     uint64_t lost;
-    /* The number of extra hits to fetch, because a key that changed during the query may no longer
-     * sort into the requested page. */
-    uint32_t spares;
     /* The query's parameters.  Once a hit's value is only on disk, they start a second run of the
      * query, `ahead`, which prefetches the values of later hits. */
     const struct index_search *search;
@@ -92,37 +88,22 @@ static void read_ahead(struct scan *scan, struct cold_page *page)
     source->await_page(source->context, page);
 }
 
-/* Opens the current value of the hit's key.  Returns false if the key is gone or no longer matches,
- * or if the search has failed. */
+/* Opens the value of the hit's key.  Returns false if it cannot be read, or if the search has
+ * failed. */
 static bool open_record(struct scan *scan)
 {
     const struct search_source *source = scan->source;
-    struct index_hit *hit = &scan->loader.hit;
-    struct search_record *record = scan->loader.record;
+    const struct index_hit *hit = &scan->loader.hit;
     if (!search_spend(scan->work, RECORD_COST_BYTES)) {
         return false;
     }
-    /* Each value that is only on disk starts a new batch of disk reads, so the second run of the
-     * query, which prefetches, catches up even if the index has changed. */
     struct cold_page page = { 0 };
     while (UNLIKELY(source->cold_keyspace != NULL) &&
            cold_page_begin(&page, source->cold_keyspace, hit->partition, hit->key)) {
         read_ahead(scan, &page);
     }
     const struct kv_entry *entry = source->find(source->context, hit->key, hit->partition);
-    if (!record_open(record, scan->loader.request->schema, entry, source->now_ms)) {
-        return false;
-    }
-    if (record->version == hit->version) {
-        return true;
-    }
-    search_filter_apply(scan->loader.request->schema, hit->key, record, scan->work->budget->pace);
-    if (index_run_test(scan->run, record, hit)) {
-        scan->spares += scan->spares < scan->stage->sort.limit;
-        return true;
-    }
-    record_close(record);
-    return false;
+    return record_open(scan->loader.record, scan->loader.request->schema, entry, source->now_ms);
 }
 
 /* Moves to the next matching hit and loads the columns that the plan computes with.  Returns false
@@ -156,7 +137,7 @@ static uint64_t scan_in_order(struct scan *scan)
         taken++;
     }
     buffer_append_varint(scan->out, taken);
-    for (; taken < sort->offset + sort->limit + scan->spares && begin_row(scan); taken++) {
+    for (; taken < sort->offset + sort->limit && begin_row(scan); taken++) {
         search_load(&scan->loader, false, scan->row);
         cells_write(scan->work, scan->row, scan->stage->end, scan->out);
         end_row(scan);
@@ -205,6 +186,7 @@ bool search_partial(const struct search_request *request, const struct search_so
         .wants_scores = request->plan->uses_scores,
         .statistics = source->statistics,
         .pace = budget->pace,
+        .as_of = source->as_of,
     };
     choose_order(request, &search);
     struct scan scan = {

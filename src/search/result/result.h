@@ -4,9 +4,8 @@
  * A *partial* is one node's serialised result for a set of partitions.  Partials that together
  * cover every partition once are merged into the reply, in any order.
  *
- * Both search_partial and search_merge may yield to the event loop.  If a key changes meanwhile,
- * its new value is tested against the query.  So the reply has no content that does not match, and
- * misses no key that matched throughout.
+ * Both search_partial and search_merge may yield to the event loop.  The source has to show the
+ * index and the keys as of one moment throughout (search/index_snapshot.h).
  *
  * Read next: query/plan.h, partial_result.c, merge_node_results.c.
  */
@@ -43,14 +42,16 @@ struct search_source {
     /* True if no other partial result will be merged with this one, so the rows before LIMIT's
      * offset can be skipped without loading them. */
     bool is_whole;
-    /* Returns the key's current entry, or NULL.  The search uses the entry at once, before it
-     * yields. */
+    /* Returns the entry from which the key's document was made, or NULL.  The search uses the entry
+     * at once, before it yields. */
     const struct kv_entry *(*find)(void *context, struct slice key, uint32_t partition);
     /* The keyspace if values may be cold (on disk only), or else NULL.  await_page then yields
      * until a batch of values has been read, and frees the batch's keys. */
     const struct keyspace *cold_keyspace;
     void (*await_page)(void *context, struct cold_page *page);
     void *context;
+    /* The pinned generation of `index` to search, or NULL for the current one. */
+    const struct index_view *as_of;
 };
 
 /* Runs the request on this node, and appends the partial result to `out`.  On failure it returns

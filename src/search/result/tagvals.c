@@ -32,7 +32,8 @@ bool search_tags_partial(const struct search_request *request, const struct sear
     struct search_work work = search_work_begin(budget);
     struct index_search search = { .partitions = source->partitions,
                                    .now_ms = source->now_ms,
-                                   .pace = budget->pace };
+                                   .pace = budget->pace,
+                                   .as_of = source->as_of };
     size_t start = out->size;
     index_tags(source->index, &search, request->query.root->field, append_tag,
                &(struct tag_list){ .work = &work, .bytes = out });

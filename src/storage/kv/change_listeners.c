@@ -137,13 +137,32 @@ void kv_report_put(const struct kv *kv, const struct kv_entry *old,
               &(struct key_change){ .key = plan->key, .hash = hash, .entry = old, .plan = plan });
 }
 
-void kv_report_edit_begin(struct kv *kv, const struct items_large *large)
+static void announce_edit(const struct key_changes *changes, const struct change_listener *listener,
+                          const struct kv_entry *entry, uint64_t hash)
 {
-    const struct change_listener *at = kv->report_to->listeners;
-    while (at != NULL && !at->wants_values) {
-        at = at->next;
+    struct slice key = kv_entry_key_slice(entry);
+    struct key_change change = { .way = CHANGE_BY_EDIT,
+                                 .partition = changes->partition,
+                                 .database = database_of(key),
+                                 .key = key,
+                                 .hash = hash,
+                                 .version = changes->version,
+                                 .entry = entry,
+                                 .edit = NULL };
+    listener->on_change(listener->context, &change);
+}
+
+void kv_report_edit_begin(struct kv *kv, const struct kv_entry *entry, uint64_t hash)
+{
+    bool wants_values = false;
+    for (const struct change_listener *at = kv->report_to->listeners; at != NULL; at = at->next) {
+        wants_values |= at->wants_values;
+        if (UNLIKELY(at->precedes_edits)) {
+            announce_edit(kv->report_to, at, entry, hash);
+        }
     }
-    if (at != NULL) {
+    if (wants_values) {
+        const struct items_large *large = kv_entry_large(entry);
         kv->edit.before = value_ops_of(large->type)->has_journal
                               ? items_large_new(large->type, &kv->heap)
                               : items_large_share(large, &kv->heap);

@@ -99,6 +99,9 @@ struct change_listener {
      * they change.  It is then also told what clients cannot see: hidden keys, edits that keep the
      * version, and corrupt values (as CHANGE_REPLACED). */
     bool wants_values;
+    /* True if the listener is also told of each in-place edit before it happens.  That change has
+     * the old entry, and its `edit` is NULL. */
+    bool precedes_edits;
     /* Called with the pub/sub messages that the applied log entry publishes (services/push/push.h).
      * May be NULL. */
     void (*on_messages)(void *context, struct slice messages, struct kv_block *block);

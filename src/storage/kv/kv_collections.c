@@ -68,7 +68,7 @@ struct items_large *kv_edit_found(struct kv *kv, struct slice key, uint64_t hash
 {
     ASSERT(found != NULL);
     if (UNLIKELY(kv->report_to != NULL)) {
-        kv_report_edit_begin(kv, kv_entry_large(found));
+        kv_report_edit_begin(kv, found, hash);
     }
     kv->changes += 1;
     struct kv_entry *entry = LIKELY(kv->views_count == 0) ? (struct kv_entry *)(uintptr_t)found

@@ -190,7 +190,7 @@ void kv_unsettled_flush(struct kv *kv, uint32_t database);
 void kv_report(const struct kv *kv, struct key_change *change);
 void kv_report_put(const struct kv *kv, const struct kv_entry *old,
                    const struct kv_entry_plan *plan, uint64_t hash);
-void kv_report_edit_begin(struct kv *kv, const struct items_large *large);
+void kv_report_edit_begin(struct kv *kv, const struct kv_entry *entry, uint64_t hash);
 void kv_report_edit_end(struct kv *kv, const struct kv_entry *entry, uint64_t hash, bool is_hidden);
 /* At any time: the keys with these hashes are flushed, or damaged (CHANGE_REPLACED). */
 void kv_report_range(const struct kv *kv, enum change_kind kind, uint32_t database, uint64_t first,

@@ -271,9 +271,19 @@ void label_scan_end(struct label_index *index, const struct label_scan *scan)
 
 /* ── queries ─────────────────────────────────────────────────────────────────────────────────── */
 
-/* A search over copies of a partition's trees. */
+struct label_snapshot {
+    struct label_index *index;
+    uint32_t database;
+    /* Copies of each partition's trees, which share their nodes with the index. */
+    struct shared_labels {
+        struct tree series, postings;
+    } partitions[];
+};
+
+/* A search in one partition of a snapshot. */
 struct finder {
     const struct label_index *index;
+    uint32_t database;
     const struct label_search *search;
     struct tree series, postings;
 };
@@ -283,7 +293,7 @@ struct finder {
 static uint64_t postings_of_label(const struct finder *finder, struct slice name,
                                   struct slice value, struct buffer *numbers)
 {
-    uint64_t term = term_of(finder->index, finder->search->database, name, value), count = 0;
+    uint64_t term = term_of(finder->index, finder->database, name, value), count = 0;
     uint64_t rank = tree_rank(&finder->postings, term, nothing);
     if (numbers == NULL) {
         return tree_rank(&finder->postings, term + 1, nothing) - rank;
@@ -352,26 +362,50 @@ static void find(const struct finder *finder, struct buffer *keys)
         struct tree_item row;
         if ((i == 0 || numbers[i] != numbers[i - 1]) &&
             tree_at(&finder->series, tree_rank(&finder->series, numbers[i], nothing), &row) &&
-            database_of(row.key) == search->database &&
+            database_of(row.key) == finder->database &&
             label_filter_matches(search->filter, row.value, search->pace)) {
             buffer_append_sized(keys, row.key);
         }
     }
 }
 
-void label_index_find(struct label_index *index, uint32_t partition,
-                      const struct label_search *search, struct buffer *keys)
+struct label_snapshot *label_snapshot_take(struct label_index *index, uint32_t database)
 {
-    struct partition_labels *own = &index->partitions[partition];
-    if ((own->databases & database_bit(search->database)) == 0) {
+    uint32_t count = index->keyspace->count;
+    struct label_snapshot *snapshot =
+        mem_zalloc(sizeof(*snapshot) + count * sizeof(snapshot->partitions[0]));
+    snapshot->index = index;
+    snapshot->database = database;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct partition_labels *own = &index->partitions[i];
+        if (own->is_built && (own->databases & database_bit(database)) != 0) {
+            snapshot->partitions[i] =
+                (struct shared_labels){ tree_share(&own->series), tree_share(&own->postings) };
+        }
+    }
+    return snapshot;
+}
+
+void label_snapshot_free(struct label_snapshot *snapshot)
+{
+    for (uint32_t i = 0; snapshot != NULL && i < snapshot->index->keyspace->count; i++) {
+        tree_free(&snapshot->index->heap, &snapshot->partitions[i].series);
+        tree_free(&snapshot->index->heap, &snapshot->partitions[i].postings);
+    }
+    mem_free(snapshot);
+}
+
+void label_snapshot_find(const struct label_snapshot *snapshot, uint32_t partition,
+                         const struct label_search *search, struct buffer *keys)
+{
+    struct label_index *index = snapshot->index;
+    const struct shared_labels *own = &snapshot->partitions[partition];
+    if (own->series.root == NULL) {
         return;
     }
     uint64_t broken = seals_broken;
-    struct finder finder = { index, search, tree_share(&own->series), tree_share(&own->postings) };
-    find(&finder, keys);
-    tree_free(&index->heap, &finder.series);
-    tree_free(&index->heap, &finder.postings);
+    find(&(struct finder){ index, snapshot->database, search, own->series, own->postings }, keys);
     if (UNLIKELY(seals_broken != broken)) {
-        forget(index, own);
+        forget(index, &index->partitions[partition]);
     }
 }

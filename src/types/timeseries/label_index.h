@@ -45,13 +45,18 @@ void label_scan_end(struct label_index *index, const struct label_scan *scan);
 
 struct label_search {
     const struct label_filter *filter;
-    uint32_t database;
     struct pace *pace;
     /* The search stops once its keys exceed this size. */
     size_t bytes_max;
 };
 
-/* Appends the keys of the matching series of a built partition, each after its size.  They are
- * those of the moment of the call, even if the pace pauses it. */
-void label_index_find(struct label_index *index, uint32_t partition,
-                      const struct label_search *search, struct buffer *keys);
+/* The labels of one database as of one moment, which later changes of the index leave alone. */
+struct label_snapshot;
+
+/* Takes a snapshot of all partitions that are built.  It has to be freed before the index. */
+struct label_snapshot *label_snapshot_take(struct label_index *index, uint32_t database);
+/* Frees the snapshot.  NULL is allowed. */
+void label_snapshot_free(struct label_snapshot *snapshot);
+/* Appends the keys of a partition's matching series, each after its size. */
+void label_snapshot_find(const struct label_snapshot *snapshot, uint32_t partition,
+                         const struct label_search *search, struct buffer *keys);

@@ -5,6 +5,7 @@
  */
 #pragma once
 
+#include "storage/kv/read_view.h"
 #include "types/timeseries/label_filter.h"
 #include "types/timeseries/series_query.h"
 
@@ -28,6 +29,9 @@ struct label_query {
 /* Reads a whole command.  Returns NULL, or the error, which may be series_bad_arity.  The query has
  * to be freed in both cases. */
 const char *label_query_read(uint32_t argc, const struct slice *argv, struct label_query *out);
+
+/* Returns the keys that the query may read, for a read view that borrows it. */
+struct read_view_scope label_query_scope(const struct label_query *query, uint32_t database);
 
 static inline void label_query_free(struct label_query *query)
 {

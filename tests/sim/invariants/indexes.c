@@ -124,8 +124,7 @@ static void check_index(const struct sim_machine *machine, struct local_index *i
     const struct shard *shard = &machine->node->shard;
     struct scan scan = { .machine = machine, .index = index, .now_ms = shard->now_ms };
     for (uint32_t partition = 0; partition < SIM_PARTITIONS; partition++) {
-        enum index_state state =
-            local_index_state(index, local_index_ticket(index), partition, 1, scan.now_ms);
+        enum index_state state = local_index_state(index, partition, 1, scan.now_ms);
         if (state == INDEX_READY) {
             index_partitions_add(&scan.ready, partition);
             if (!scan_partition(&scan, shard->keyspace.partitions[partition])) {
@@ -139,7 +138,7 @@ static void check_index(const struct sim_machine *machine, struct local_index *i
     for (uint32_t i = 0; i < SIM_SEARCH_QUERIES; i++) {
         compare(&scan, &sim_queries[i]);
     }
-    if (index_count(index->contents, &scan.ready, scan.now_ms, NULL) != scan.count) {
+    if (index_count(index->contents, NULL, &scan.ready, scan.now_ms, NULL) != scan.count) {
         sim_fail(machine->sim, invariant, "node%u does not count %u documents", machine->number + 1,
                  scan.count);
     }
@@ -152,6 +151,8 @@ void check_indexes(const struct sim_machine *machine, bool is_at_rest)
     }
     const struct indexes *indexes = machine->node->shard.keyspace.indexes;
     for (uint32_t i = 0; i < indexes_count(indexes); i++) {
-        check_index(machine, indexes_at(indexes, i), is_at_rest);
+        if (slice_begins(indexes_at(indexes, i)->schema->name, "i")) { /* those of sim_search.c */
+            check_index(machine, indexes_at(indexes, i), is_at_rest);
+        }
     }
 }

@@ -69,8 +69,7 @@ static void write_key(struct world *world, uint32_t key, struct pace *pace)
     if (choice == 0 && world->documents[key].exists) { /* the same values again */
         uint64_t expire_ms = next->expire_ms;
         *next = world->documents[key];
-        /* An open run may see either expiry. */
-        next->expire_ms = world->open_runs == 0 ? expire_ms : next->expire_ms;
+        next->expire_ms = expire_ms;
     }
     if (choice == 1) {
         next->exists = false;
@@ -126,8 +125,9 @@ static void check_figures(struct trial *trial)
             failures += document->exists && document->is_unfit;
         }
     }
-    CHECK_EQ(index_count(index, partitions, trial->search.now_ms, NULL), alive);
-    CHECK_EQ(index_info(index, partitions).failures, failures);
+    CHECK_EQ(index_count(index, trial->search.as_of, partitions, trial->search.now_ms, NULL),
+             alive);
+    CHECK(trial->search.as_of != NULL || index_info(index, partitions).failures == failures);
     if (trial->world->open_runs == 0) {
         uint64_t statistics[ARRAY_COUNT(trial->model.statistics)] = { 0 };
         fixture_settle(&trial->world->fixture);
@@ -169,8 +169,17 @@ static struct trial *begin_trial(struct world *world, bool may_write)
     }
     struct search_error error;
     world->open_runs += 1;
+    struct index_view *pin = NULL;
+    if (may_write && draw(prng, 2) == 0) { /* the run begins some writes later */
+        search->as_of = pin = index_pin(world->fixture.index, search->now_ms);
+        for (uint32_t i = 0; i < 4; i++) {
+            write_in_pause(&trial->pace);
+        }
+        check_figures(trial);
+    }
     pause_soon(world, &trial->pace);
     trial->run = index_run_begin(world->fixture.index, search, &error);
+    index_unpin(pin);
     ASSERT(trial->run != NULL);
     return trial;
 }
@@ -226,18 +235,6 @@ static bool is_in_order(const struct index_search *search, const struct index_hi
     return (order != 0 ? order : slice_compare(a->key, b->key)) * direction < 0;
 }
 
-static void check_other_value(struct trial *trial, struct index_hit hit)
-{
-    struct model_document other = draw_document(&trial->world->prng);
-    CLEANUP(record_close) struct search_record record;
-    open_record(trial->world, &other, &record);
-    if (index_run_test(trial->run, &record, &hit)) {
-        check_hit(trial, &other, &hit);
-    } else {
-        CHECK(!should_match(trial, &other));
-    }
-}
-
 static void finish_trial(struct trial *trial)
 {
     struct world *world = trial->world;
@@ -258,9 +255,7 @@ static void finish_trial(struct trial *trial)
         CHECK_EQ(hit.partition, key % FIXTURE_PARTITIONS);
         CHECK(count == 0 || is_in_order(search, &last, &hit));
         trial->documents[key].exists = false; /* it must not come again */
-        if (count++ < 2) {
-            check_other_value(trial, hit);
-        }
+        count++;
     }
     CHECK_EQ(count, expected);
     CHECK_EQ(index_run_total(trial->run), total);
@@ -278,7 +273,7 @@ static void check_probes(struct world *world)
     CLEANUP(index_view_close) struct index_view view;
     CLEANUP(compiled_free) struct compiled compiled;
     draw_query(&model, world->fixture.schema, &world->prng);
-    index_view_open(&view, world->fixture.index, NULL, 0, NULL);
+    index_view_open(&view, world->fixture.index, NULL, NULL, 0, NULL);
     compiled_init(&compiled);
     struct matcher *root = compile_query(&compiled, &view, &model.query, NULL, &error);
     for (uint32_t i = 0; i < 10 && matcher_probe_cost(root) < PACE_SLICE_BYTES; i++) {

@@ -47,7 +47,6 @@ struct rig {
     uint64_t version;
     struct search_budget budget;
     struct rig_words words;
-    void (*before_find)(struct rig *rig); /* called once, as if the run had paused */
     uint32_t finds;
 };
 
@@ -144,10 +143,6 @@ static inline const struct kv_entry *rig_find(void *context, struct slice key, u
     struct rig *rig = context;
     (void)partition;
     rig->finds++;
-    if (rig->before_find != NULL) {
-        rig->before_find(rig);
-        rig->before_find = NULL;
-    }
     return kv_find(rig->kv, key, kv_hash(rig->kv, key), RIG_NOW_MS);
 }
 

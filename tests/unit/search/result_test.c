@@ -256,54 +256,7 @@ TEST(groups_agree_with_a_model)
     }
 }
 
-/* ── pauses and failures ─────────────────────────────────────────────────────────────────────── */
-
-static void delete_c(struct rig *rig)
-{
-    rig_put(rig, "c", NULL);
-}
-
-static void move_c(struct rig *rig)
-{
-    rig_put(rig, "c", "n 50 v aaaBaaaB");
-}
-
-static void move_a(struct rig *rig)
-{
-    rig_put(rig, "a", "n 50");
-}
-
-static void search_while(void (*change)(struct rig *), const char *line, const char *expected)
-{
-    struct rig *rig = rig_of_fruit(false);
-    rig->before_find = change;
-    search(rig, line, expected);
-    rig_free(rig);
-}
-
-TEST(keys_change_during_a_run)
-{
-    search_while(delete_c, "* SORTBY n RETURN 1 n LIMIT 0 2", "[3 a [n 3] b [n 10.0]]");
-    search_while(delete_c, "`*=>[KNN 1 @v $v]` PARAMS 2 v aaaAaaa? DIALECT 2 RETURN 1 u",
-                 "[1 b [u C]]");
-    search_while(move_c, "`@n:[-9 9]` RETURN 1 n", "[1 a [n 3]]");
-    search_while(move_c, "`@n:[-9 99]` SORTBY n RETURN 1 n", "[3 a [n 3] b [n 10.0] c [n 50]]");
-    search_while(move_c, "`*=>[KNN 1 @v $v]` PARAMS 2 v aaaAaaa? DIALECT 2 RETURN 1 u",
-                 "[1 b [u C]]");
-    search_while(move_c, "red SORTBY u RETURN 1 u", "[1 a [u b]]");
-    search_while(move_a, "* SORTBY n RETURN 1 n LIMIT 1 1", "[4 b [n 10.0]]");
-    search_while(move_c, "* INKEYS 2 a c RETURN 1 n", "[2 a [n 3] c [n 50]]");
-}
-
-TEST(a_key_that_changes_during_a_run_is_filtered_again)
-{
-    struct rig *rig = rig_new("i FILTER @n<10 SCHEMA g TAG");
-    rig_put(rig, "a", "n 1");
-    rig_put(rig, "c", "n 2");
-    rig->before_find = move_c;
-    search(rig, "*", "[1 a [n 1]]");
-    rig_free(rig);
-}
+/* ── limits and failures ─────────────────────────────────────────────────────────────────────── */
 
 TEST(the_deepest_query_is_answered)
 {

@@ -5,10 +5,12 @@
  */
 #include "test.h"
 
+#include "base/large_value_thresholds.h"
 #include "base/memory_checksum.h"
 #include "base/prng.h"
 #include "search/index/run_query.h"
 #include "search/index_lookup_by_prefix.h"
+#include "search/index_snapshot.h"
 #include "search/local_indexes.h"
 #include "services/search/index_catalog.h"
 #include "storage/kv/kv_checksum.h"
@@ -77,7 +79,7 @@ static bool step(void)
 
 static enum index_state state_of(struct local_index *index)
 {
-    return local_index_state(index, local_index_ticket(index), 0, db.keyspace.count, db.now_ms);
+    return local_index_state(index, 0, db.keyspace.count, db.now_ms);
 }
 
 /* Takes no step more than a query would wait for.  Returns their number. */
@@ -95,7 +97,7 @@ static uint64_t count_of(struct local_index *index)
 {
     (void)await(index);
     CHECK_EQ(state_of(index), INDEX_READY);
-    return index_count(index->contents, NULL, db.now_ms, NULL);
+    return index_count(index->contents, NULL, NULL, db.now_ms, NULL);
 }
 
 /* ── against the keys ────────────────────────────────────────────────────────────────────────── */
@@ -151,7 +153,7 @@ static void replace(uint32_t key)
     keyspace_report_replaced(&db.keyspace, partition);
 }
 
-static void change(struct prng *prng)
+static void change(struct prng *prng, bool may_replace)
 {
     /* A key and a number go between the parts. */
     static const char *const forms[][3] = {
@@ -172,7 +174,7 @@ static void change(struct prng *prng)
     };
     uint32_t key = (uint32_t)prng_below(prng, KEYS);
     uint32_t number = 1 + (uint32_t)prng_below(prng, KEYS - 1);
-    uint64_t lot = prng_below(prng, 1000);
+    uint64_t lot = may_replace ? prng_below(prng, 1000) : 14 + prng_below(prng, 1000);
     const char *const *form = forms[prng_below(prng, ARRAY_COUNT(forms))];
     if (lot < 2) {
         (void)say("SWAPDB 0 1");
@@ -198,7 +200,7 @@ TEST(indexes_equal_the_keys_whenever_they_are_ready)
     uint32_t hits[3] = { 0 };
     for (uint32_t round = 0; round < 150; round++) {
         for (uint32_t i = 0; i < 30; i++) {
-            change(&prng);
+            change(&prng, /* may_replace= */ true);
             if (prng_below(&prng, 8) == 0) {
                 (void)indexes_step(indexes, prng_below(&prng, 2) == 0);
             }
@@ -211,6 +213,123 @@ TEST(indexes_equal_the_keys_whenever_they_are_ready)
     }
     CHECK(hits[0] > 1000 && hits[1] > 200 && hits[2] > 200);
     end();
+}
+
+/* ── snapshots ───────────────────────────────────────────────────────────────────────────────── */
+
+struct taken {
+    struct index_snapshot *snapshot;
+    bool has_moment;
+    uint64_t numbers[KEYS]; /* as of that moment */
+};
+
+static bool take_number(void *context, struct slice value)
+{
+    double number = 0;
+    slice_copy(&number, value);
+    *(uint64_t *)context = (uint64_t)number;
+    return false;
+}
+
+/* Checks the index's number and the key's value of each hit, also under INKEYS. */
+static void check_snapshot(struct local_index *index, const struct taken *taken, bool lists_keys)
+{
+    struct arena arena = { 0 };
+    struct search_query query;
+    struct search_error error;
+    char names[KEYS][16];
+    struct slice keys[KEYS];
+    uint64_t indexed[KEYS] = { 0 }, stored[KEYS] = { 0 };
+    CHECK(search_query_parse(index->schema, slice_from("@n:[0 inf]"),
+                             &(struct query_options){ .dialect = 2 }, &arena, &query, &error));
+    for (uint32_t key = 0; key < KEYS; key++) {
+        keys[key] = slice_make(names[key], (size_t)snprintf(names[key], 16, "k%u", key));
+    }
+    query.keys = lists_keys ? keys : NULL;
+    query.key_count = lists_keys ? KEYS : 0;
+    struct index_search search = { &query,
+                                   .now_ms = db.now_ms,
+                                   .order = INDEX_BY_FIELD,
+                                   .sort_field = index->schema->fields,
+                                   .expected = KEYS,
+                                   .as_of = taken->snapshot->contents };
+    struct index_run *run = index_run_begin(index->contents, &search, &error);
+    for (struct index_hit hit; index_run_next(run, &hit);) {
+        uint32_t key = 0;
+        while (key < KEYS - 1 && !slice_equal(keys[key], hit.key)) {
+            key++;
+        }
+        indexed[key] += (uint64_t)hit.sort_number;
+        struct search_record record;
+        if (record_open(&record, index->schema,
+                        read_view_find(taken->snapshot->keys, hit.partition, hit.key,
+                                       keyspace_hash(&db.keyspace, hit.key), db.now_ms),
+                        db.now_ms)) {
+            (void)record_values(&record, index->schema->fields, NULL, take_number, &stored[key]);
+            record_close(&record);
+        }
+    }
+    index_run_end(run);
+    arena_free(&arena);
+    CHECK(memcmp(indexed, taken->numbers, sizeof(indexed)) == 0);
+    CHECK(memcmp(stored, taken->numbers, sizeof(stored)) == 0);
+}
+
+/* Notes the keys when the snapshot gets its moment, and checks it at some time after it is ready.
+ * Returns true if it has done that. */
+static bool follow(struct local_index *index, struct taken *taken, struct prng *prng)
+{
+    if (taken->snapshot->keys != NULL && !taken->has_moment) {
+        taken->has_moment = true;
+        for (uint32_t key = 0; key < KEYS; key++) {
+            taken->numbers[key] = stored_number(index, key);
+        }
+    }
+    if (!index_snapshot_is_ready(taken->snapshot) || prng_below(prng, 16) != 0) {
+        return false;
+    }
+    check_snapshot(index, taken, /* lists_keys= */ prng_below(prng, 2) == 0);
+    index_snapshot_release(taken->snapshot);
+    *taken = (struct taken){ 0 };
+    return true;
+}
+
+TEST(a_snapshot_shows_one_moment_although_the_index_never_catches_up)
+{
+    struct prng prng;
+    uint64_t held_bytes = 0;
+    prng_init(&prng, 126);
+    for (uint32_t is_json = 0; is_json < 2; is_json++) {
+        struct taken all[4] = { 0 };
+        uint32_t checked = 0, waited = 0;
+        begin();
+        struct local_index *index =
+            create("i", is_json ? "ON JSON SCHEMA $.n AS n NUMERIC" : "SCHEMA n NUMERIC");
+        (void)await(index);
+        thresholds.search_slice_bytes = 128;
+        for (uint32_t round = 0; round < 3000; round++) {
+            for (uint32_t i = 0; i < (round % 1000 < 800 ? 12 : 1); i++) {
+                change(&prng, /* may_replace= */ false);
+                (void)say("DEL k%u", (uint32_t)prng_below(&prng, 4 * KEYS));
+            }
+            (void)step();
+            for (struct taken *taken = all; taken < all + ARRAY_COUNT(all); taken++) {
+                if (taken->snapshot == NULL) {
+                    taken->snapshot = index_snapshot_take(
+                        index, db.now_ms, (struct read_view_budget){ UINT64_MAX, &held_bytes });
+                    waited += !index_snapshot_is_ready(taken->snapshot);
+                }
+                checked += follow(index, taken, &prng);
+            }
+        }
+        for (uint32_t i = 0; i < ARRAY_COUNT(all); i++) {
+            index_snapshot_release(all[i].snapshot);
+        }
+        thresholds.search_slice_bytes = PACE_SLICE_BYTES;
+        CHECK(waited > 50 && checked > waited && held_bytes == 0);
+        CHECK(compare(index, "k") > 0);
+        end();
+    }
 }
 
 TEST(a_key_finds_exactly_its_prefixes)
@@ -446,7 +565,7 @@ TEST(only_a_catalog_that_has_reached_an_index_drops_it)
     CHECK(db.keyspace.changes.listeners == NULL && state_of(index) == INDEX_DROPPED);
     CHECK(indexes_adopt(indexes, definition_of("i")) == NULL);
     (void)await(index);
-    CHECK_EQ(index_count(index->contents, NULL, db.now_ms, NULL), 1);
+    CHECK_EQ(index_count(index->contents, NULL, NULL, db.now_ms, NULL), 1);
     local_index_unpin(index);
     while (indexes_have_work(indexes)) {
         (void)step();

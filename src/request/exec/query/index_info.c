@@ -41,8 +41,8 @@ struct totals {
 void query_info_write(struct query_part *part, const struct index_partitions *unbuilt)
 {
     struct index_partitions built = unbuilt_others(part, unbuilt);
-    uint64_t documents =
-        index_count(part->index->contents, &built, part->barrier.now_ms, &part->job.pace);
+    uint64_t documents = index_count(part->index->contents, part->snapshot->contents, &built,
+                                     part->barrier.now_ms, &part->job.pace);
     documents += unbuilt_count(part, unbuilt);
     struct index_info info = index_info(part->index->contents, &part->call->partitions);
     struct index_progress progress = local_index_progress(part->index);

@@ -4,6 +4,7 @@
 #include "request/exec/query/job_scheduler.h"
 
 #include "base/compare.h"
+#include "base/large_value_thresholds.h"
 #include "base/limits.h"
 #include "base/memory_checksum.h"
 #include "io/io.h"
@@ -73,6 +74,8 @@ static void run_slice(struct query_job *job)
     struct query_jobs *jobs = job->jobs;
     struct shard *shard = jobs->shard;
     uint64_t broken = seals_broken, start_ns = io_clock_ns(shard->io);
+    job->pace.spent_bytes =
+        max_u64(job->pace.spent_bytes, PACE_SLICE_BYTES - thresholds.search_slice_bytes);
     current_request_begin(&shard->current, &job->asker, /* origin= */ NULL, 0, NULL);
     if (job->state == JOB_PAUSED) {
         jobs->paused_count--;

@@ -1,6 +1,6 @@
 /*
- * local_subquery.c — see local_subquery.h.  The sections check the state of the index, run the job,
- * and step through the part's states.
+ * local_subquery.c — see local_subquery.h.  The sections check the state of the index, take its
+ * snapshot, run the job, and step through the part's states.
  */
 #include "request/exec/query/query_internal.h"
 
@@ -10,6 +10,13 @@
 #include "search/result/result.h"
 #include "services/search/index_catalog.h"
 #include "services/standby/standby.h"
+
+/* A part fails when this many of its runs have overflowed their read views.  One burst of writes
+ * thus fails no query. */
+enum { OVERFLOWS_MAX = 3 };
+
+static const char too_many_changes[] =
+    "OOM too much data changed while the query ran; narrow it, or raise 'maxmemory-clients'";
 
 static struct replica *next_replica(const struct query_part *part, uint32_t *slot)
 {
@@ -45,8 +52,8 @@ static enum index_state state_of(const struct query_part *part, struct index_par
     bool needs_build = part->call->kind != ROUND_INFO && part->call->kind != ROUND_KEYS;
     const struct replica *replica = NULL;
     for (uint32_t slot = 0; (replica = next_replica(part, &slot)) != NULL;) {
-        enum index_state state = local_index_state(part->index, part->ticket, replica->first,
-                                                   replica->width, part->barrier.now_ms);
+        enum index_state state =
+            local_index_state(part->index, replica->first, replica->width, part->barrier.now_ms);
         if (state > INDEX_BEHIND) {
             query_partitions_add(unbuilt, &part->call->partitions, replica->first, replica->width);
         }
@@ -66,6 +73,48 @@ static uint64_t resets_of(const struct query_part *part)
     return resets;
 }
 
+/* ── the snapshot ────────────────────────────────────────────────────────────────────────────── */
+
+static void take_snapshot(struct query_part *part, const struct index_partitions *unbuilt)
+{
+    part->unbuilt = *unbuilt;
+    part->snapshot =
+        index_snapshot_take(part->index, part->barrier.now_ms, queries_view_budget(part->queries));
+}
+
+static void release_snapshot(struct query_part *part)
+{
+    index_snapshot_release(part->snapshot);
+    part->snapshot = NULL;
+}
+
+/* Returns true if the running job has a snapshot that is ready.  A job that has proved to be long
+ * pauses for it, because it would lose its turn by ending. */
+static bool await_snapshot(struct query_part *part)
+{
+    struct index_partitions unbuilt = { 0 };
+    if (part->snapshot == NULL) {
+        if (state_of(part, &unbuilt) > INDEX_BEHIND) {
+            return false;
+        }
+        take_snapshot(part, &unbuilt);
+    }
+    while (!index_snapshot_is_ready(part->snapshot) && part->job.most_slices > 0 &&
+           !part->index->is_dropped && pace_spend(&part->job.pace, PACE_SLICE_BYTES)) {
+    }
+    return index_snapshot_is_ready(part->snapshot);
+}
+
+bool query_part_may_read(struct query_part *part, const struct read_view *view, uint32_t partition)
+{
+    enum read_view_state state = read_view_state(view, partition);
+    if (UNLIKELY(state != READ_VIEW_INTACT)) {
+        part->view_state = state;
+        part->job.pace.is_cancelled = true;
+    }
+    return state == READ_VIEW_INTACT;
+}
+
 /* ── the job ─────────────────────────────────────────────────────────────────────────────────── */
 
 /* Returns the partitions to search, or NULL if the part covers all of them, which spares the index
@@ -81,9 +130,12 @@ static const struct index_partitions *partitions_of(const struct query_part *par
 
 static const struct kv_entry *find_entry(void *context, struct slice key, uint32_t partition)
 {
-    const struct query_part *part = context;
-    const struct kv *kv = part->queries->shard->keyspace.partitions[partition];
-    return kv_find(kv, key, kv_hash(kv, key), part->barrier.now_ms);
+    struct query_part *part = context;
+    struct read_view *keys = part->snapshot->keys;
+    uint64_t hash = keyspace_hash(&part->queries->shard->keyspace, key);
+    return query_part_may_read(part, keys, partition)
+               ? read_view_find(keys, partition, key, hash, part->barrier.now_ms)
+               : NULL;
 }
 
 static void await_page(void *context, struct cold_page *page)
@@ -127,6 +179,7 @@ static bool write_hits(struct query_part *part, struct search_budget *budget)
         .cold_keyspace = keyspace->cold_reads != NULL ? keyspace : NULL,
         .await_page = await_page,
         .context = part,
+        .as_of = part->snapshot->contents,
     };
     source.is_whole = source.partitions == NULL;
     bool is_done = search_partial(part->request, &source, budget, &part->answer);
@@ -143,6 +196,7 @@ static bool write_keys(struct query_part *part, const struct index_partitions *u
         .partitions = &built,
         .now_ms = part->barrier.now_ms,
         .pace = budget->pace,
+        .as_of = part->snapshot->contents,
     };
     struct index_run *run = index_run_begin(part->index->contents, &search, &budget->error);
     if (run == NULL) {
@@ -187,16 +241,19 @@ static void run_part(struct query_job *job)
 {
     struct query_part *part = OWNER_OF(job, struct query_part, job);
     struct shard *shard = part->queries->shard;
-    struct index_partitions unbuilt = { 0 };
     struct search_budget *budget = &job->budget;
     current_request_check_faults(&shard->current, part->call->argc, part->call->argv);
     part->answer.size = 0;
     part->outcome = PART_DONE;
-    if (state_of(part, &unbuilt) != INDEX_READY) {
+    part->view_state = READ_VIEW_INTACT;
+    bool has_snapshot = await_snapshot(part);
+    if (!has_snapshot) {
         part->outcome = PART_WORKING;
+    } else if (part->snapshot->has_failed) {
+        part->view_state = READ_VIEW_OVERFLOWED;
     } else if (part->call->kind == ROUND_INFO) {
-        query_info_write(part, &unbuilt);
-    } else if (!write_answer(part, &unbuilt, budget)) {
+        query_info_write(part, &part->unbuilt);
+    } else if (!write_answer(part, &part->unbuilt, budget)) {
         buffer_free(&part->answer);
         buffer_append_text(&part->answer, budget->error.text);
         part->outcome = PART_FAILED;
@@ -205,6 +262,9 @@ static void run_part(struct query_job *job)
      * holds. */
     if (job->pace.is_cancelled) {
         buffer_free(&part->answer);
+    }
+    if (has_snapshot || job->pace.is_cancelled) {
+        release_snapshot(part);
     }
     if (part->own_request != NULL) {
         search_request_free(part->own_request);
@@ -286,7 +346,6 @@ static void choose_index(struct query_part *part)
     }
     local_index_pin(part->defined);
     local_index_pin(part->index);
-    part->ticket = local_index_ticket(part->index);
 }
 
 static enum part_status pass_barrier(struct query_part *part, struct index_partitions *refused)
@@ -316,13 +375,35 @@ static enum part_status pass_barrier(struct query_part *part, struct index_parti
     return PART_WORKING;
 }
 
-static enum part_status work(struct query_part *part, struct index_partitions *refused)
+/* Starts the job of a search, unless it has to wait for its snapshot or to refuse. */
+static enum part_status start_search(struct query_part *part, struct index_partitions *refused)
 {
     static const enum part_status by_state[] = {
-        [INDEX_BEHIND] = PART_WORKING,        [INDEX_BUILDING] = PART_BUILDING,
-        [INDEX_NO_ROOM] = PART_NO_ROOM,       [INDEX_DAMAGED] = PART_DAMAGED,
-        [INDEX_NO_STEMMER] = PART_NO_STEMMER, [INDEX_DROPPED] = PART_UNAVAILABLE,
+        [INDEX_BUILDING] = PART_BUILDING,   [INDEX_NO_ROOM] = PART_NO_ROOM,
+        [INDEX_DAMAGED] = PART_DAMAGED,     [INDEX_NO_STEMMER] = PART_NO_STEMMER,
+        [INDEX_DROPPED] = PART_UNAVAILABLE,
     };
+    enum index_state state = state_of(part, refused);
+    if (state > INDEX_BEHIND) {
+        return by_state[state];
+    }
+    if (part->snapshot == NULL && state == INDEX_BEHIND) {
+        take_snapshot(part, refused);
+        part->resets = resets_of(part);
+    }
+    if (part->snapshot != NULL && !index_snapshot_is_ready(part->snapshot)) {
+        return PART_WORKING;
+    }
+    if (part->snapshot != NULL && resets_of(part) != part->resets) {
+        return PART_UNAVAILABLE;
+    }
+    query_job_start(&part->queries->jobs, &part->job, queries_bytes_max(part->queries), run_part);
+    part->resets = part->job.state != JOB_DONE || part->snapshot != NULL ? resets_of(part) : 0;
+    return PART_WORKING;
+}
+
+static enum part_status work(struct query_part *part, struct index_partitions *refused)
+{
     if (is_torn(part)) {
         return fail(part, standby_loading);
     }
@@ -331,13 +412,10 @@ static enum part_status work(struct query_part *part, struct index_partitions *r
         query_job_start(&part->queries->jobs, &part->job, queries_bytes_max(part->queries),
                         series_part_run);
     } else if (part->job.state == JOB_IDLE) {
-        enum index_state state = state_of(part, refused);
-        if (state != INDEX_READY) {
-            return by_state[state];
+        enum part_status status = start_search(part, refused);
+        if (status != PART_WORKING) {
+            return status;
         }
-        query_job_start(&part->queries->jobs, &part->job, queries_bytes_max(part->queries),
-                        run_part);
-        part->resets = part->job.state != JOB_DONE ? resets_of(part) : 0;
     } else if (part->job.state == JOB_DONE && !is_of_series && resets_of(part) != part->resets) {
         return PART_UNAVAILABLE;
     }
@@ -345,6 +423,10 @@ static enum part_status work(struct query_part *part, struct index_partitions *r
         return PART_WORKING;
     }
     query_job_cancel(&part->job);
+    if (part->view_state != READ_VIEW_INTACT && part->outcome < PART_UNAVAILABLE) {
+        part->overflows += part->view_state == READ_VIEW_OVERFLOWED;
+        return part->overflows < OVERFLOWS_MAX ? PART_WORKING : fail(part, too_many_changes);
+    }
     if (part->outcome >= PART_UNAVAILABLE) {
         *refused = part->call->partitions;
     }
@@ -387,8 +469,11 @@ void query_part_step(struct query_part *part)
     if (UNLIKELY(seals_broken != broken || part->job.has_met_damage)) {
         part->status = PART_DAMAGED;
     }
-    if (part->status >= PART_UNAVAILABLE) {
+    if (part->status >= PART_DONE) {
         query_job_cancel(&part->job);
+        release_snapshot(part);
+    }
+    if (part->status >= PART_UNAVAILABLE) {
         buffer_free(&part->answer);
         query_partitions_write(&refused, part->queries->shard->keyspace.count, &part->answer);
     }
@@ -413,6 +498,7 @@ void query_part_free(struct query_part *part)
 {
     settle_page(part, /* has_arrived= */ false);
     query_job_cancel(&part->job);
+    release_snapshot(part);
     if (part->index != NULL) {
         local_index_unpin(part->defined);
         local_index_unpin(part->index);

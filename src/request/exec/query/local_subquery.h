@@ -2,10 +2,13 @@
  * local_subquery.h — one node's part of a search query: it computes the answer for some of the
  * partitions that the node holds.
  *
- * A part passes the read barrier, checks the index definition if it covers partition 0, waits until
- * the keys that were changed by then are indexed, and runs as a job.  It never waits for an index
- * to be built: it refuses, so that another replica can be asked.  During the rebuild after FT.ALTER
- * it searches the former index, unless the request needs a new field.
+ * A part passes the read barrier, checks the index definition if it covers partition 0, and runs as
+ * a job on a snapshot (search/index_snapshot.h).  It never waits for an index to be built: it
+ * refuses, so that another replica can be asked.  During the rebuild after FT.ALTER it searches the
+ * former index, unless the request needs a new field.
+ *
+ * A job starts over if its read view does not last, but only a few times if that is because it has
+ * overflowed.  A job that waits for its turn holds no snapshot, except one that it had to wait for.
  *
  * A part that reads a cursor has none of these steps.  It only takes the cursor's next page
  * (aggregate_cursors.h).
@@ -14,7 +17,7 @@
 
 #include "request/exec/query/job_scheduler.h"
 #include "request/exec/query/read_barrier.h"
-#include "search/local_indexes.h"
+#include "search/index_snapshot.h"
 #include "search/query/request.h"
 
 struct queries;
@@ -38,12 +41,20 @@ struct query_part {
     /* The index that is searched: `defined`, or its predecessor during a rebuild.  It is pinned
      * once the barrier is passed. */
     struct local_index *index;
-    uint64_t ticket, resets;
+    /* A reference to the snapshot that the job runs on or waits for, or NULL. */
+    struct index_snapshot *snapshot;
+    /* The partitions that were not indexed yet when the part asked for that snapshot. */
+    struct index_partitions unbuilt;
+    /* The sum of local_index_resets at that time or before. */
+    uint64_t resets;
+    /* Why the job has given up its read view, or READ_VIEW_INTACT if it has not. */
+    enum read_view_state view_state;
+    /* The number of runs of the job whose read view has overflowed. */
+    uint32_t overflows;
     /* The request if the part has parsed it itself.  It exists only while the job runs. */
     struct search_request *own_request;
     struct query_job job;
-    /* The result of the part's job.  PART_WORKING means that the index has fallen behind again, so
-     * the job must be repeated. */
+    /* The result of the part's job.  PART_WORKING means that the job must be repeated. */
     enum part_status outcome;
     /* True while a cursor page that this subquery has read is not known to have reached the client.
      * If the subquery is freed in this state, the cursor is closed. */

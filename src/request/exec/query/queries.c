@@ -50,7 +50,7 @@ void queries_free(struct queries *queries)
 {
     query_drop_all(queries);
     serve_drop_all(queries);
-    ASSERT(queries->held_bytes == 0 && queries->request_bytes == 0);
+    ASSERT(queries->held_bytes == 0 && queries->request_bytes == 0 && queries->view_bytes == 0);
     cursors_deinit(&queries->cursors);
     label_index_free(queries->labels);
     query_jobs_deinit(&queries->jobs);
@@ -69,6 +69,11 @@ size_t queries_bytes_max(const struct queries *queries)
 {
     return min_u64(max_u64(clients_bytes_max(queries) / SEARCH_PAUSED_MAX, RUN_BYTES_MIN),
                    REPLY_VALUES_BYTES_MAX);
+}
+
+struct read_view_budget queries_view_budget(struct queries *queries)
+{
+    return (struct read_view_budget){ queries_bytes_max(queries), &queries->view_bytes };
 }
 
 uint64_t queries_cursor_room(const struct queries *queries)
@@ -97,7 +102,7 @@ bool queries_may_hold(const struct queries *queries, size_t size)
 uint64_t queries_held_bytes(const struct queries *queries)
 {
     return queries != NULL ? queries->held_bytes + queries->request_bytes + queries->cursors.bytes +
-                                 query_jobs_bytes(&queries->jobs)
+                                 queries->view_bytes + query_jobs_bytes(&queries->jobs)
                            : 0;
 }
 

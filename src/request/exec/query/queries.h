@@ -1,6 +1,6 @@
 /*
  * queries.h — executes search queries across the cluster.  A query sees every write that was
- * acknowledged before it.
+ * acknowledged before it, and each group as of one commit.
  *
  * The client's node coordinates.  It picks one replica of each group, its own if it can, and asks
  * each node for one *part* of the query.  A part names partitions rather than groups, so it

@@ -35,6 +35,8 @@ struct queries {
     uint64_t held_bytes;
     /* The total size of the waiting search requests, including their syntax trees. */
     uint64_t request_bytes;
+    /* The total size of the before-images that the parts' read views hold. */
+    uint64_t view_bytes;
     /* The value of shard->entries_applied at the last step, for noticing that more entries were
      * applied. */
     uint64_t entries_applied;
@@ -44,6 +46,8 @@ struct queries {
 
 /* Returns the most memory that one search job or one merge may hold. */
 size_t queries_bytes_max(const struct queries *queries);
+/* Returns the memory that the read view of one part may take. */
+struct read_view_budget queries_view_budget(struct queries *queries);
 /* Returns the most memory that all cursors together may hold. */
 uint64_t queries_cursor_room(const struct queries *queries);
 /* Returns true if the memory limit allows holding a partial answer of this size in addition to
@@ -53,6 +57,12 @@ bool queries_may_hold(const struct queries *queries, size_t size);
  * must already include it. */
 bool queries_may_wait(const struct queries *queries, size_t size);
 extern const char queries_too_large[], queries_malformed[], queries_no_cursor[];
+
+/* ── local_subquery.c ────────────────────────────────────────────────────────────────────────── */
+
+/* Returns true if `view` is intact for the partition.  Otherwise it ends the work of the part's
+ * job, from within which it is called, so that the part starts over or fails. */
+bool query_part_may_read(struct query_part *part, const struct read_view *view, uint32_t partition);
 
 /* ── scatter_gather.c ────────────────────────────────────────────────────────────────────────── */
 

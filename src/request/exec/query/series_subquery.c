@@ -1,12 +1,15 @@
 /*
  * series_subquery.c — a node's part of a query by labels.  Its job completes the index of each
- * partition, finds the matching time series, and computes their rows, so only those travel.
+ * partition, finds the matching time series, and computes their rows, so only those travel.  It
+ * reads all labels and series as of the moment at which the index is complete.
  *
  * That is the round SERIES.  The open bucket that LATEST asks for lies in a compaction's source,
  * which may be in any partition.  So two rounds come first, and each hands its answers to the next:
  *
  *   SOURCES        the sized key of each matching compaction, and the sized key of its source
  *   OPEN_BUCKETS   the sized key of each of those that has an open bucket, and its sized sample
+ *
+ * Those samples are older than the series, so a part uses them only for sources of other parts.
  */
 #include "request/exec/query/query_internal.h"
 
@@ -30,7 +33,10 @@ enum { UNMEASURED_BYTES_MAX = 8 << 20 };
 struct series_job {
     struct query_part *part;
     struct label_index *index;
-    const struct keyspace *keyspace;
+    struct keyspace *keyspace;
+    /* The labels and the series as of the job's moment.  The job owns both. */
+    struct label_snapshot *labels;
+    struct read_view *view;
     struct label_query query;
     uint32_t partition;
     const char *error;
@@ -49,13 +55,13 @@ static bool goes_on(const struct series_job *job)
 }
 
 /* Waits until the value of `key` is in memory.  Those of the `later` keys are read with it. */
-static void await_value(struct series_job *job, struct cold_page *page, struct slice key,
-                        struct wire later)
+static void await_value(struct series_job *job, struct cold_page *page, uint32_t partition,
+                        struct slice key, struct wire later)
 {
     while (UNLIKELY(job->keyspace->cold_reads != NULL) && goes_on(job) &&
-           cold_page_begin(page, job->keyspace, job->partition, key)) {
+           cold_page_begin(page, job->keyspace, partition, key)) {
         while (later.left.size > 0 && !cold_page_is_full(page)) {
-            cold_page_add(page, job->keyspace, job->partition, wire_text(&later));
+            cold_page_add(page, job->keyspace, partition, wire_text(&later));
         }
         query_job_await(&job->part->job, page);
     }
@@ -80,7 +86,7 @@ static void build(struct series_job *job)
         }
         for (struct wire keys = wire_of(buffer_slice(&scan.keys)); keys.left.size > 0;) {
             struct slice key = wire_text(&keys);
-            await_value(job, &page, key, keys);
+            await_value(job, &page, job->partition, key, keys);
             if (!goes_on(job)) {
                 break;
             }
@@ -96,43 +102,124 @@ static void build(struct series_job *job)
     buffer_free(&scan.keys);
 }
 
+/* ── the moment ──────────────────────────────────────────────────────────────────────────────── */
+
+/* Unless the job has ended, the index is complete on return for all of the part's partitions. */
+static void build_all(struct series_job *job)
+{
+    for (bool has_built = true; has_built && goes_on(job);) {
+        has_built = false;
+        for (job->partition = 0; job->partition < job->keyspace->count; job->partition++) {
+            if (index_partitions_has(&job->part->call->partitions, job->partition) &&
+                !label_index_is_built(job->index, job->partition)) {
+                build(job);
+                has_built = true;
+            }
+        }
+    }
+}
+
+static void take_moment(struct series_job *job)
+{
+    const struct query_call *call = job->part->call;
+    struct read_view_scope scope = label_query_scope(&job->query, call->database);
+    if (call->kind != ROUND_OPEN_BUCKETS) {
+        build_all(job);
+        job->labels = label_snapshot_take(job->index, call->database);
+    }
+    job->view = read_view_open(job->keyspace, scope, queries_view_budget(job->part->queries));
+}
+
+/* Returns the key's entry as of the job's moment, or NULL unless that is a series. */
+static const struct kv_entry *find_series(struct series_job *job, uint32_t partition,
+                                          struct slice key, bool needs_value)
+{
+    uint64_t hash = keyspace_hash(job->keyspace, key), now_ms = job->part->barrier.now_ms;
+    if (!query_part_may_read(job->part, job->view, partition)) {
+        return NULL;
+    }
+    const struct kv_entry *entry =
+        needs_value ? read_view_find(job->view, partition, key, hash, now_ms)
+                    : read_view_find_head(job->view, partition, key, hash, now_ms);
+    return series_entry_error(entry) == NULL ? entry : NULL;
+}
+
 /* ── LATEST ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* Finds the key of the series that is compacted into this one, and stores its bytes in `room`. */
+static bool find_source(struct slice key, const struct series *series, struct buffer *room,
+                        struct slice *out_source)
+{
+    struct slice name;
+    if (!series_source(series, &name)) {
+        return false;
+    }
+    char *to = buffer_reserve(room, name.size + DATABASE_PREFIX_BYTES_MAX);
+    *out_source = database_key(to, database_of(key), name);
+    return true;
+}
 
 static void answer_source(struct series_job *job, struct slice key, const struct series *series)
 {
-    struct slice name;
-    if (series_source(series, &name)) {
-        CLEANUP(buffer_free) struct buffer room = { 0 };
-        char *to = buffer_reserve(&room, name.size + DATABASE_PREFIX_BYTES_MAX);
+    CLEANUP(buffer_free) struct buffer room = { 0 };
+    struct slice source;
+    if (find_source(key, series, &room, &source)) {
         buffer_append_sized(&job->part->answer, key);
-        buffer_append_sized(&job->part->answer, database_key(to, database_of(key), name));
+        buffer_append_sized(&job->part->answer, source);
     }
     if (job->part->answer.size > job->part->job.budget.bytes_max) {
         job->error = label_result_too_large;
     }
 }
 
-static void answer_open_bucket(struct series_job *job, struct slice key, struct slice source)
+/* Finds the bucket that `source`, a key of this part, has open for the compaction `key`. */
+static bool read_open_bucket(struct series_job *job, struct slice key, struct slice source,
+                             struct series_sample *out)
 {
-    struct query_part *part = job->part;
-    const struct kv *kv = job->keyspace->partitions[job->partition];
-    const struct kv_entry *entry = kv_find(kv, source, kv_hash(kv, source), part->barrier.now_ms);
-    if (series_entry_error(entry) != NULL) {
-        return;
+    uint32_t partition = keyspace_partition(job->keyspace, source), at = 0;
+    await_value(job, &(struct cold_page){ 0 }, partition, source, wire_of(slice_from("")));
+    const struct kv_entry *entry = find_series(job, partition, source, /* needs_value= */ true);
+    if (entry == NULL) {
+        return false;
     }
     struct series series = series_of(kv_entry_large(entry));
-    struct series_rule rule;
-    struct series_sample sample;
-    uint32_t at = 0;
-    for (; series_rule_at(&series, at, &rule); at++) {
-        if (slice_equal(rule.destination, database_bare(key)) &&
-            series_rule_open_bucket(&rule, &sample)) {
-            buffer_append_sized(&part->answer, key);
-            buffer_append_sized(&part->answer, slice_make(&sample, sizeof(sample)));
-            break;
-        }
+    bool is_open = false;
+    for (struct series_rule rule; !is_open && series_rule_at(&series, at, &rule); at++) {
+        is_open = slice_equal(rule.destination, database_bare(key)) &&
+                  series_rule_open_bucket(&rule, out);
     }
-    (void)pace_spend(&part->job.pace, (size_t)at * LOOKUP_COST);
+    (void)pace_spend(&job->part->job.pace, (size_t)at * LOOKUP_COST);
+    return is_open;
+}
+
+static void answer_open_bucket(struct series_job *job, struct slice key, struct slice source)
+{
+    struct series_sample sample;
+    if (read_open_bucket(job, key, source, &sample)) {
+        buffer_append_sized(&job->part->answer, key);
+        buffer_append_sized(&job->part->answer, slice_make(&sample, sizeof(sample)));
+    }
+}
+
+/* Finds the open bucket of a matching series, in this part or in the previous round's answers. */
+static bool find_open_bucket(struct series_job *job, struct slice key, const struct series *series,
+                             struct series_sample *out)
+{
+    CLEANUP(buffer_free) struct buffer room = { 0 };
+    struct slice source;
+    struct tree_item row;
+    if (!job->query.range.wants_open_bucket || !find_source(key, series, &room, &source)) {
+        return false;
+    }
+    if (index_partitions_has(&job->part->call->partitions,
+                             keyspace_partition(job->keyspace, source))) {
+        return read_open_bucket(job, key, source, out);
+    }
+    if (!tree_find(&job->open_buckets, 0, key, &row) || row.value.size != sizeof(*out)) {
+        return false;
+    }
+    slice_copy(out, row.value);
+    return true;
 }
 
 /* Goes through the answers of the previous round, if there was one. */
@@ -152,7 +239,6 @@ static void links_read(struct series_job *job, struct tree_heap *heap)
         job->partition = keyspace_partition(job->keyspace, has_source ? value : key);
         bool is_here = index_partitions_has(&call->partitions, job->partition);
         if (is_here && has_source) {
-            await_value(job, &(struct cold_page){ 0 }, value, wire_of(slice_from("")));
             answer_open_bucket(job, key, value);
         } else if (is_here) {
             (void)tree_put(heap, &job->open_buckets, &(struct tree_item){ 0, key, value });
@@ -167,27 +253,19 @@ static const char *answer_rows(struct series_job *job, struct slice key,
                                const struct series *series, struct label_budget budget)
 {
     struct series_query *range = &job->query.range;
-    struct tree_item row;
-    range->has_open_bucket =
-        tree_find(&job->open_buckets, 0, key, &row) && row.value.size == sizeof(range->open_bucket);
-    if (range->has_open_bucket) {
-        memcpy(&range->open_bucket, row.value.data, sizeof(range->open_bucket));
-    }
+    range->has_open_bucket = find_open_bucket(job, key, series, &range->open_bucket);
     return job->sizes != NULL
                ? label_result_measure(&job->query, key, series, budget, job->sizes)
                : label_result_add(&job->query, key, series, budget, &job->part->answer);
 }
 
-/* The job may have paused since the key was found, so its series is checked again. */
 static void answer_key(struct series_job *job, struct slice key)
 {
     struct query_part *part = job->part;
-    const struct kv *kv = job->keyspace->partitions[job->partition];
     struct label_budget budget = { &part->job.pace, job->bytes_max };
     bool needs_value = job->query.kind != LABEL_QUERY_NAMES;
-    const struct kv_entry *entry =
-        (needs_value ? kv_find : kv_find_head)(kv, key, kv_hash(kv, key), part->barrier.now_ms);
-    if (series_entry_error(entry) != NULL) {
+    const struct kv_entry *entry = find_series(job, job->partition, key, needs_value);
+    if (entry == NULL) {
         return;
     }
     if (!needs_value) {
@@ -201,30 +279,25 @@ static void answer_key(struct series_job *job, struct slice key)
     }
     /* The copy stays as it is while the job pauses.  It is whole, for the sake of neighbours. */
     series.large = items_large_freeze(series.large, 0, tree_count(&series.large->ranked));
-    if (label_filter_matches(&job->query.filter, series_labels(&series), budget.pace)) {
-        job->error = answer_rows(job, key, &series, budget);
-    }
+    job->error = answer_rows(job, key, &series, budget);
     items_large_thaw(series.large);
 }
 
 static void answer_partition(struct series_job *job, struct buffer *found)
 {
     struct query_part *part = job->part;
-    struct label_search search = { &job->query.filter, part->call->database, &part->job.pace,
+    struct label_search search = { &job->query.filter, &part->job.pace,
                                    part->job.budget.bytes_max };
     struct cold_page page = { 0 };
-    build(job);
     found->size = 0;
-    if (goes_on(job)) {
-        label_index_find(job->index, job->partition, &search, found);
-    }
+    label_snapshot_find(job->labels, job->partition, &search, found);
     if (found->size > search.bytes_max) {
         job->error = label_result_too_large;
     }
     for (struct wire keys = wire_of(buffer_slice(found)); keys.left.size > 0 && goes_on(job);) {
         struct slice key = wire_text(&keys);
         if (job->query.kind != LABEL_QUERY_NAMES) {
-            await_value(job, &page, key, keys);
+            await_value(job, &page, job->partition, key, keys);
         }
         if (goes_on(job) && pace_spend(search.pace, sizeof(struct series) + key.size)) {
             answer_key(job, key);
@@ -287,6 +360,7 @@ void series_part_run(struct query_job *running)
     struct series_job job = { .part = part, .index = queries->labels, .keyspace = keyspace };
     part->answer.size = 0;
     part->outcome = PART_DONE;
+    part->view_state = READ_VIEW_INTACT;
     if (label_query_read(call->argc, call->argv, &job.query) != NULL) {
         job.error = queries_malformed;
     }
@@ -294,12 +368,15 @@ void series_part_run(struct query_job *running)
     uint64_t heap_bytes = 0;
     struct tree_heap heap = { .memory_bytes = &heap_bytes };
     job.open_buckets.kind = TREE_SORTED;
+    take_moment(&job);
     links_read(&job, &heap);
     if (call->kind == ROUND_SERIES && job.query.kind == LABEL_QUERY_RANGES) {
         answer_ranges(&job);
     } else if (call->kind != ROUND_OPEN_BUCKETS) {
         answer_all(&job, part->job.budget.bytes_max, /* sizes= */ NULL);
     }
+    read_view_close(job.view);
+    label_snapshot_free(job.labels);
     tree_free(&heap, &job.open_buckets);
     (void)tree_reclaim(&heap, UINT32_MAX);
     label_query_free(&job.query);
