@@ -8,6 +8,7 @@
  */
 #include "base/assert.h"
 #include "base/mem.h"
+#include "sim_query_audit.h"
 #include "sim_search.h"
 
 #include <inttypes.h>
@@ -238,7 +239,7 @@ static uint32_t brief_keys(const struct sim *sim)
 {
     uint32_t count = (sim->plan.has_items ? SIM_ITEMS_KEYS : 0u) +
                      (sim->plan.has_bank ? SIM_BANK_KEYS : 0u) +
-                     (sim->plan.has_search ? SIM_SEARCH_KEYS : 0u);
+                     (sim->plan.has_search ? (uint32_t)SIM_SEARCH_KEYS + SIM_AUDIT_KEYS : 0u);
     for (uint32_t i = 0; i < sim->history.keys_count; i++) {
         const struct sim_key *key = &sim->history.keys[i];
         count += (key->class == KEY_BRIEF) + (uint32_t)key->is_pair;

@@ -11,7 +11,9 @@
  */
 #include "sim_search.h"
 
+#include "base/compare.h"
 #include "base/mem.h"
+#include "sim_query_audit.h"
 
 #include <stdlib.h>
 
@@ -72,6 +74,7 @@ struct sim_search {
     uint32_t latest[SUBJECTS];
     uint32_t keys[PLACES];
     bool is_at_rest;
+    struct sim_audit *audit; /* owned; NULL: none */
 };
 
 bool sim_search_is_drawn(uint64_t seed)
@@ -82,7 +85,7 @@ bool sim_search_is_drawn(uint64_t seed)
 struct sim_search *sim_search_new(struct sim *sim)
 {
     struct sim_search *search = mem_alloc(sizeof(*search));
-    *search = (struct sim_search){ .sim = sim, .count = 1 };
+    *search = (struct sim_search){ .sim = sim, .count = 1, .audit = sim_audit_new(sim) };
     prng_init(&search->prng, sim->seed ^ UINT64_C(0x736561726368));
     search->writes = mem_zalloc(sizeof(*search->writes));
     search->writes[0].fate = OP_ANSWERED;
@@ -94,7 +97,7 @@ struct sim_search *sim_search_new(struct sim *sim)
 
 uint64_t sim_search_next_ns(const struct sim_search *search)
 {
-    return search->next_ns;
+    return min_u64(search->next_ns, sim_audit_next_ns(search->audit));
 }
 
 static uint32_t draw(struct sim_search *search, uint32_t bound)
@@ -334,12 +337,14 @@ void sim_search_close(struct sim_search *search)
     for (uint32_t i = 0; i < CLIENTS; i++) {
         hang_up(search, &search->clients[i]);
     }
+    sim_audit_close(search->audit);
 }
 
 void sim_search_free(struct sim_search *search)
 {
     if (search != NULL) {
         sim_search_close(search);
+        sim_audit_free(search->audit);
         mem_free(search->writes);
         mem_free(search);
     }
@@ -496,6 +501,10 @@ void sim_search_step(struct sim_search *search)
     struct sim *sim = search->sim;
     uint64_t now_ns = sim_now(sim);
     struct client *client = NULL;
+    sim_audit_step(search->audit);
+    if (now_ns < search->next_ns) {
+        return;
+    }
     for (uint32_t i = 0; i < CLIENTS; i++) {
         if (poll_client(search, &search->clients[i]) && (client = begin_any(search)) != NULL) {
             ask_query(search, client, draw(search, INDEXES));
