@@ -10,6 +10,7 @@
 
 #include <stdckdint.h>
 
+#include "answer/client_replies.h"
 #include "base/assert.h"
 #include "base/limits.h"
 #include "base/mem.h"
@@ -51,6 +52,7 @@ struct gather {
     char (*names)[GATHER_NAME_BYTES]; /* owned; NODES */
     enum on_target target;            /* NODES */
     struct busiest_query query;       /* ON_ALL_SUMMED */
+    uint32_t clients_max;             /* ON_ALL_JOINED */
     struct prng prng;                 /* RANDOMKEY */
     struct buffer answer; /* SCALAR: the first part's; KEYS: elements; RANDOMKEY: the chosen one */
     struct buffer error;  /* NUL-terminated; empty: none */
@@ -143,6 +145,7 @@ struct gather *gather_nodes_new(const struct asker *asker, const struct command 
     struct gather *gather = gather_make(GATHER_NODES, asker, command, parts);
     gather->target = plan->target;
     gather->query = plan->query;
+    gather->clients_max = plan->clients_max;
     gather->names = mem_alloc(parts * sizeof(*names));
     memcpy(gather->names, names, parts * sizeof(*names));
     return gather;
@@ -526,37 +529,15 @@ static void write_randomkey(const struct gather *gather, struct reply *reply)
     }
 }
 
-/* Adds the lines of a verbatim string, each with the node's name; false: it is none. */
-static bool lines_add(struct buffer *text, struct slice resp, const char *name)
-{
-    uint64_t size = 0;
-    const size_t format = sizeof("txt:") - 1;
-    if (!head_take(&resp, '=', &size) || size < format || size > resp.size) {
-        return false;
-    }
-    const char *end = resp.data + size;
-    for (const char *at = resp.data + format, *stop = NULL;
-         (stop = memchr(at, '\n', (size_t)(end - at))) != NULL; at = stop + 1) {
-        buffer_append(text, at, (size_t)(stop - at));
-        buffer_printf(text, " node=%s\n", name);
-    }
-    return true;
-}
-
 static void write_clients(const struct gather *gather, struct reply *reply)
 {
-    struct buffer text = { 0 };
+    struct client_reply *parts = mem_alloc(gather->parts * sizeof(*parts));
     for (uint32_t i = 0; i < gather->parts; i++) {
-        struct slice said = buffer_slice(&gather->pieces[i].answer);
-        if (!slice_begins(said, "-NOQUORUM ") && !slice_begins(said, "-UNKNOWN ") &&
-            !lines_add(&text, said, gather->names[i])) {
-            reply_replay(reply, said);
-            buffer_free(&text);
-            return;
-        }
+        parts[i] =
+            (struct client_reply){ gather->names[i], buffer_slice(&gather->pieces[i].answer) };
     }
-    reply_verbatim(reply, "txt", buffer_slice(&text));
-    buffer_free(&text);
+    client_replies_join(reply, gather->command, gather->clients_max, parts, gather->parts);
+    mem_free(parts);
 }
 
 static void write_busiest(const struct gather *gather, struct reply *reply)

@@ -12,7 +12,7 @@
  *                         make up what was asked for; the cursor stops behind the last one used
  *   RANDOMKEY             [keys, key]: one of the keys, each partition by its share of all keys
  *   ... ON ALL            a map from the names of nodes to what each of them says, errors as well
- *   CLIENT LIST           the lines of all nodes that answer, each with its node's name
+ *   CLIENT ...            the reply that one Redis would give (client_replies.h)
  *   TOPCLIENTS            the sums of all nodes that answer
  *
  * An error of a part outranks the other parts' answers; of several, UNKNOWN outranks the others.

@@ -5,7 +5,9 @@
 #include "answer/remote_admin.h"
 
 #include "base/assert.h"
+#include "base/compare.h"
 #include "base/endian.h"
+#include "base/features.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/wire_reader.h"
@@ -41,6 +43,8 @@ struct question {
     uint8_t frame_kind;
     /* The encoded command, kept until it is sent. */
     struct buffer call;
+    /* The pieces of a long reply that have arrived. */
+    struct buffer pieces;
 };
 
 /* An admin command that runs on this node on behalf of another node. */
@@ -50,17 +54,20 @@ struct running {
     uint64_t link, id;
 };
 
-/* A reply to another node that is queued because its link had no room. */
+/* A reply to another node that is queued because it is long, or its link had no room. */
 struct late_reply {
     struct late_reply *next;
     uint64_t link, id;
     struct buffer resp;
+    /* So many bytes of a long reply have been sent. */
+    size_t sent_bytes;
 };
 
 struct asks {
-    /* `peers`, `answers` and `log` are borrowed. */
+    /* `peers`, `answers`, `cluster_version` and `log` are borrowed. */
     struct peers *peers;
     struct answers *answers;
+    const uint8_t *cluster_version;
     struct log *log;
     uint64_t now_ms, ids;
     uint32_t count;
@@ -68,17 +75,21 @@ struct asks {
     /* An owned list of the replies that wait for room on their links, oldest first. */
     struct late_reply *late;
     uint32_t late_count;
+    /* The bytes of the long replies that wait to be sent, and of those that are arriving. */
+    size_t long_out_bytes, long_in_bytes;
     /* Scratch space for decoding the arguments of an incoming command. */
     struct command_args args;
 };
 
 /* ── creating and freeing ────────────────────────────────────────────────────────────────────── */
 
-struct asks *remote_admin_new(struct peers *peers, struct answers *answers, struct log *log)
+struct asks *remote_admin_new(struct peers *peers, struct answers *answers,
+                              const uint8_t *cluster_version, struct log *log)
 {
     struct asks *asks = mem_zalloc(sizeof(*asks));
     asks->peers = peers;
     asks->answers = answers;
+    asks->cluster_version = cluster_version;
     asks->log = log;
     return asks;
 }
@@ -98,6 +109,7 @@ void remote_admin_free(struct asks *asks)
         if (asks->questions[i].id != 0) {
             answer_drop(&asks->questions[i].asker);
             buffer_free(&asks->questions[i].call);
+            buffer_free(&asks->questions[i].pieces);
         }
     }
     while (asks->late != NULL) {
@@ -116,6 +128,8 @@ void remote_admin_free(struct asks *asks)
 static struct asker question_end(struct asks *asks, struct question *question)
 {
     struct asker asker = question->asker;
+    asks->long_in_bytes -= question->pieces.size;
+    buffer_free(&question->pieces);
     buffer_free(&question->call);
     *question = (struct question){ .id = 0 };
     asks->count--;
@@ -200,7 +214,14 @@ void remote_admin_send(struct asks *asks, const struct ask *ask, uint64_t now_ms
         .call = call,
     };
     (void)snprintf(question->name, sizeof(question->name), "%s", ask->name);
-    question_send(asks, question);
+    if (!ask->follows_own_run) {
+        question_send(asks, question);
+    }
+}
+
+bool remote_admin_has_room(const struct asks *asks, uint32_t count)
+{
+    return asks->count + count <= ASKS_MAX - MEMBERS_MAX;
 }
 
 static void question_step(struct asks *asks, struct question *question)
@@ -235,28 +256,61 @@ void remote_admin_on_down(struct asks *asks, uint64_t link)
 
 /* ── the answers to those commands ───────────────────────────────────────────────────────────── */
 
-/* Passes another node's reply to the command that waits for it.  Returns false if the frame is
- * malformed. */
-static bool answer_take(struct asks *asks, const struct peer_event *event)
+/* Returns the command that a reply belongs to, or NULL if the reply has merely arrived too late. */
+static struct question *question_find(struct asks *asks, uint64_t id, uint64_t link)
 {
-    if (event->body.size <= ID_BYTES) {
-        return false;
-    }
-    struct slice resp = slice_make(event->body.data + ID_BYTES, event->body.size - ID_BYTES);
-    uint64_t id = load_u64(event->body.data);
-    if (id == 0 || reply_value_size(resp) != resp.size) {
-        return false;
-    }
     for (uint32_t i = 0; i < ASKS_MAX; i++) {
-        struct question *question = &asks->questions[i];
-        if (question->id == id && question->link == event->link) {
-            struct asker asker = question_end(asks, question);
-            answer_replay(asks->answers, &asker, NULL, resp, 0);
-            break;
+        if (asks->questions[i].id == id && asks->questions[i].link == link) {
+            return &asks->questions[i];
         }
     }
-    /* A reply that matches no command has merely arrived too late, so the frame is still valid. */
+    return NULL;
+}
+
+/* Passes another node's reply to the command, if that still waits.  Returns false if the reply is
+ * malformed. */
+static bool reply_take(struct asks *asks, struct question *question, struct slice resp)
+{
+    if (resp.size == 0 || reply_value_size(resp) != resp.size) {
+        return false;
+    }
+    if (question != NULL) {
+        struct asker asker = question_end(asks, question);
+        answer_replay(asks->answers, &asker, NULL, resp, 0);
+    }
     return true;
+}
+
+/* Adds a piece to a long reply, which ends with an empty one.  Returns false if it is malformed. */
+static bool piece_take(struct asks *asks, struct question *question, struct slice piece)
+{
+    if (piece.size == 0) {
+        CLEANUP(buffer_free) struct buffer whole = question->pieces;
+        question->pieces = (struct buffer){ 0 };
+        asks->long_in_bytes -= whole.size;
+        return reply_take(asks, question, buffer_slice(&whole));
+    }
+    if (asks->long_in_bytes + piece.size > ASK_LONG_REPLIES_BYTES_MAX) {
+        question_fail(asks, question, "BUSY", "has a long reply, among too many; retry later");
+    } else {
+        buffer_append_slice(&question->pieces, piece);
+        asks->long_in_bytes += piece.size;
+    }
+    return true;
+}
+
+/* Takes a frame with a reply, or with a piece of one.  Returns false if it is malformed. */
+static bool answer_take(struct asks *asks, const struct peer_event *event)
+{
+    uint64_t id = event->body.size >= ID_BYTES ? load_u64(event->body.data) : 0;
+    if (id == 0) {
+        return false;
+    }
+    struct slice rest = slice_make(event->body.data + ID_BYTES, event->body.size - ID_BYTES);
+    struct question *question = question_find(asks, id, event->link);
+    return event->frame_kind == PEER_FRAME_ASKED
+               ? reply_take(asks, question, rest)
+               : question == NULL || piece_take(asks, question, rest);
 }
 
 /* ── other nodes' commands ───────────────────────────────────────────────────────────────────── */
@@ -303,7 +357,8 @@ bool remote_admin_on_frame(struct asks *asks, const struct peer_event *event,
 {
     bool is_question =
         event->frame_kind == PEER_FRAME_ASK || event->frame_kind == PEER_FRAME_ASK_AS;
-    if (!is_question && event->frame_kind != PEER_FRAME_ASKED) {
+    if (!is_question && event->frame_kind != PEER_FRAME_ASKED &&
+        event->frame_kind != PEER_FRAME_ASKED_PIECE) {
         return false;
     }
     /* Only the node that dialed a link may send commands on it, and only the other node may send
@@ -320,10 +375,17 @@ bool remote_admin_on_frame(struct asks *asks, const struct peer_event *event,
     return true;
 }
 
-/* Sends a reply to the node that asked.  Returns false if the link has no room right now. */
-static bool reply_send(struct asks *asks, uint64_t link, uint64_t id, struct slice resp)
+/* Returns the size of a reply that travels in pieces, and 0 for any other. */
+static size_t long_bytes(struct slice resp)
 {
-    char *to = peers_frame_begin(asks->peers, link, PEER_FRAME_ASKED, ID_BYTES + resp.size);
+    return resp.size > ASK_REPLY_BYTES_MAX ? resp.size : 0;
+}
+
+/* Sends a reply or a piece to the node that asked.  Returns false if the link has no room now. */
+static bool reply_send(struct asks *asks, uint64_t link, uint8_t kind, uint64_t id,
+                       struct slice resp)
+{
+    char *to = peers_frame_begin(asks->peers, link, kind, ID_BYTES + resp.size);
     if (to == NULL) {
         /* If the link is closed, no node waits for the reply any more, so it counts as sent. */
         return peers_hello(asks->peers, link) == NULL;
@@ -343,10 +405,14 @@ static void running_end(struct answer_taker *taker, struct slice resp)
         /* An empty reply means that this node is shutting down, and `asks` may already be freed. */
         return;
     }
-    if (resp.size > ASK_REPLY_BYTES_MAX) {
+    bool has_pieces = feature_is_on(*asks->cluster_version, FEATURE_CLUSTER_CLIENTS);
+    if (resp.size > (has_pieces ? ASK_LONG_REPLIES_BYTES_MAX : ASK_REPLY_BYTES_MAX)) {
         resp = slice_from("-ERR the reply is too large to forward; ask the node itself\r\n");
+    } else if (asks->long_out_bytes + long_bytes(resp) > ASK_LONG_REPLIES_BYTES_MAX) {
+        resp = slice_from("-BUSY too many long replies wait for other nodes; retry later\r\n");
     }
-    if (asks->late == NULL && reply_send(asks, running.link, running.id, resp)) {
+    if (asks->late == NULL && long_bytes(resp) == 0 &&
+        reply_send(asks, running.link, PEER_FRAME_ASKED, running.id, resp)) {
         return;
     }
     if (asks->late_count == ASKS_MAX) {
@@ -363,17 +429,36 @@ static void running_end(struct answer_taker *taker, struct slice resp)
     }
     *last = late;
     asks->late_count++;
+    asks->long_out_bytes += long_bytes(resp);
+}
+
+/* Sends as much of a queued reply as its link has room for.  Returns true if nothing is left. */
+static bool late_reply_send(struct asks *asks, struct late_reply *late)
+{
+    struct slice resp = buffer_slice(&late->resp);
+    if (long_bytes(resp) == 0) {
+        return reply_send(asks, late->link, PEER_FRAME_ASKED, late->id, resp);
+    }
+    for (size_t size = 1; size > 0; late->sent_bytes += size) {
+        size = min_u64(resp.size - late->sent_bytes, ASK_REPLY_BYTES_MAX);
+        if (!reply_send(asks, late->link, PEER_FRAME_ASKED_PIECE, late->id,
+                        slice_make(resp.data + late->sent_bytes, size))) {
+            return false;
+        }
+    }
+    return true;
 }
 
 static void late_send(struct asks *asks)
 {
     for (struct late_reply **at = &asks->late; *at != NULL;) {
         struct late_reply *late = *at;
-        if (!reply_send(asks, late->link, late->id, buffer_slice(&late->resp))) {
+        if (!late_reply_send(asks, late)) {
             at = &late->next;
             continue;
         }
         *at = late->next;
+        asks->long_out_bytes -= long_bytes(buffer_slice(&late->resp));
         late_free(late);
         asks->late_count--;
     }

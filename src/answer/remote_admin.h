@@ -5,6 +5,8 @@
  *   ASK      u64 id, the command: its name, the number of its arguments, and those
  *   ASK_AS   u64 id, the caller's user and address, the command; from cluster version 0.4 on
  *   ASKED    u64 id, its reply in RESP3
+ *   PIECE    u64 id, the next bytes of a reply above ASK_REPLY_BYTES_MAX, or none at its end; from
+ *            cluster version 0.9 on
  *
  * Numbers are varints, and each string is preceded by its size.  All frames travel over the CLIENT
  * link that the asking node dialed.
@@ -13,7 +15,8 @@
  * command may have run.  NOQUORUM means that it surely did not.  UNKNOWN means that it was sent,
  * and no answer came in time.  No command is sent twice.
  *
- * Bounds: ASKS_MAX commands in flight at a time, and replies of ASK_REPLY_BYTES_MAX.
+ * Bounds: ASKS_MAX commands in flight at a time, and ASK_LONG_REPLIES_BYTES_MAX of the replies
+ * that travel in pieces.
  *
  * Read next: services/admin/target_node_clause.h (which commands, and whose rights),
  * remote_admin_fan_out.c.
@@ -28,13 +31,19 @@ struct peer_event;
 struct peers;
 
 /* These frame kinds travel on the CLIENT channel between nodes. */
-enum { PEER_FRAME_ASK = 12, PEER_FRAME_ASKED = 13, PEER_FRAME_ASK_AS = 145 };
+enum {
+    PEER_FRAME_ASK = 12,
+    PEER_FRAME_ASKED = 13,
+    PEER_FRAME_ASK_AS = 145,
+    PEER_FRAME_ASKED_PIECE = 146,
+};
 
 struct asks;
 
 /* Creates the state for running admin commands on other nodes.  All arguments are borrowed, and
  * `log` may be NULL. */
-struct asks *remote_admin_new(struct peers *peers, struct answers *answers, struct log *log);
+struct asks *remote_admin_new(struct peers *peers, struct answers *answers,
+                              const uint8_t *cluster_version, struct log *log);
 /* Frees the state without answering the commands in flight.  NULL is allowed. */
 void remote_admin_free(struct asks *asks);
 
@@ -52,10 +61,15 @@ struct ask {
      * version 0.4. */
     const struct command_caller *caller;
     uint32_t timeout_ms;
+    /* True if it is sent only by remote_admin_step, behind what this node's own run has sent. */
+    bool follows_own_run;
     /* The reply target.  It is answered exactly once, perhaps before remote_admin_send returns. */
     struct asker asker;
 };
 void remote_admin_send(struct asks *asks, const struct ask *ask, uint64_t now_ms);
+/* Returns true if so many more commands can be sent, and still leave room for an operator's command
+ * to all nodes. */
+bool remote_admin_has_room(const struct asks *asks, uint32_t count);
 /* Sends an admin command with ON to the other nodes that `plan` names.  Returns true if this node
  * has to run it too, and answer the updated *asker.  `asks` is NULL on a standalone node. */
 [[nodiscard]] bool remote_admin_fan_out(struct asks *asks, const struct command_ctx *ctx,

@@ -6,6 +6,7 @@
 
 #include "answer/gather.h"
 #include "base/assert.h"
+#include "services/admin/client_reach.h"
 #include "services/admin/safe_to_stop.h"
 #include "services/host/host.h"
 #include "services/table.h"
@@ -25,17 +26,21 @@ static uint32_t timeout_of(const struct command *command, uint32_t request_timeo
     return command->run == client_pause_command ? 2 * request_timeout_ms : request_timeout_ms;
 }
 
-/* Sends the command to every other node that has not left the cluster.  Returns the reply target
- * for this node's own share of the gathered reply. */
+/* Sends the command to every other node that has not left the cluster, except that CLIENT commands
+ * without ON may skip the dead.  Returns the reply target for this node's own share of the gathered
+ * reply. */
 static struct asker ask_all(struct asks *asks, const struct command_ctx *ctx, struct ask ask,
                             const struct on_plan *plan, uint64_t now_ms)
 {
     uint64_t nodes[MEMBERS_MAX];
     char names[MEMBERS_MAX][GATHER_NAME_BYTES];
     uint32_t count = 0;
+    bool skips_dead = plan->target == ON_ALL_JOINED && (ctx->command->run == client_list_command ||
+                                                        client_reach_may_skip_dead(ctx->host));
     for (uint32_t i = 0; i < host_member_count(ctx->host); i++) {
         struct host_member member = host_member(ctx->host, i);
-        if (member.is_self || strcmp(member.membership, "LEFT") != 0) {
+        if (member.is_self || (strcmp(member.membership, "LEFT") != 0 &&
+                               !(skips_dead && client_reach_is_dead(&member)))) {
             memcpy(names[count], member.id, sizeof(member.id));
             nodes[count++] = member.is_self ? 0 : member.number;
         }
@@ -65,6 +70,8 @@ bool remote_admin_fan_out(struct asks *asks, const struct command_ctx *ctx,
         .argv = ctx->argv,
         .caller = command_has(ctx, FEATURE_ASK_AS_FRAME) ? &plan->caller : NULL,
         .timeout_ms = timeout_of(ctx->command, request_timeout_ms),
+        /* A node's confirmation then shows that it has the frame of cluster_pause.h too. */
+        .follows_own_run = plan->target == ON_ALL_JOINED,
         .asker = *asker,
     };
     if (plan->target == ON_MEMBER) {

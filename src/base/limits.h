@@ -429,10 +429,12 @@ enum {
     QUORUM_REPLY_BYTES_MAX = 1 << 20, /* a reply that another replica gives in full */
 
     /* Admin commands that nodes run for each other (answer/remote_admin.h). */
-    ASKS_MAX = 2 * MEMBERS_MAX, /* under way at a time: people ask, not programs */
+    ASKS_MAX = 2 * MEMBERS_MAX, /* under way at a time */
     ASK_SLOW_MS = 3600 * 1000,  /* for SAVE or SCRUB on another node, while its link is up */
     ASK_BYTES_MAX = KEY_BYTES_MAX + 4096,
     ASK_REPLY_BYTES_MAX = 4 << 20, /* one frame, which others wait behind */
+    /* Longer replies travel in pieces.  A node holds so much of them, in each direction. */
+    ASK_LONG_REPLIES_BYTES_MAX = 128 << 20,
 
     /* So many commands may wait for the configuration file, the ACL file or certificates. */
     FILE_WAITERS_MAX = 256,

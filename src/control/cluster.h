@@ -8,7 +8,7 @@
  *   membership/   changes the list of members: joins, replacements, the cluster version
  *   moves/        moves replicas to their nodes, splits and merges groups, deletes what is left
  *   leaders/      transfers leadership
- *   clients/      tells other nodes what INFO, WATCH and SCRIPT KILL need
+ *   clients/      tells other nodes what INFO, WATCH, SCRIPT KILL and CLIENT PAUSE need
  *   status/       measures this node: readiness, load, free capacity, the need for a split
  *   health/       detects failed nodes, bad disks and stuck replicas
  *   the rest      holds the state that several folders read, and two pure codecs
@@ -22,6 +22,7 @@
 
 #include "base/compiler.h"
 #include "control/clients/busy_script_broadcast.h"
+#include "control/clients/cluster_pause.h"
 #include "control/health/disk_full_stall_detector.h"
 #include "control/leaders/sentinel_switchover.h"
 #include "control/membership/cluster_key.h"
@@ -147,6 +148,7 @@ struct cluster {
     struct gossip *gossip;
     struct reports *reports;
     struct busy_script busy_script;
+    struct cluster_pause pause;
     struct wait_replicas *acks;
     struct rebalance *moves;
     /* Tests set this to stop replicas from being moved between nodes. */

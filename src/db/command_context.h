@@ -258,6 +258,8 @@ struct command_ctx {
     /* True if command_lacks has refused the command because the cluster version lacks a feature
      * that it needs. */
     bool is_too_new;
+    /* True on the caller's node if a CLIENT command without an ON clause goes to all nodes. */
+    bool is_for_cluster;
     /* The write set that collects the command's changes if those are logged instead of the command
      * (effects mode).  It is NULL if the command works directly on the keyspace. */
     struct effects *effects;
@@ -283,8 +285,8 @@ struct command_ctx {
     /* The client's connection.  It is NULL while a log entry is applied, and if another node has
      * forwarded the command. */
     struct conn *conn;
-    /* The client that sent a command with an ON clause (run on the named nodes), or NULL for other
-     * commands. */
+    /* The client that sent a command with an ON clause, or one that goes to all nodes by itself.
+     * It is NULL for other commands. */
     const struct command_caller *caller;
     /* An admin command may set this instead of writing a reply.  The node then replies once the
      * awaited event has happened. */
@@ -318,7 +320,7 @@ struct command_ctx {
         COMMAND_WAIT_SCRUB,
         /* The reply is sent when CLUSTER RECOVER has finished. */
         COMMAND_WAIT_RECOVER,
-        /* The reply is sent when no write is in progress any more (CLIENT PAUSE ... ON). */
+        /* The reply is sent when no write is in progress any more (CLIENT PAUSE). */
         COMMAND_WAIT_WRITES,
         /* The command has done nothing yet.  It runs again when a worker thread has read or written
          * its files (CONFIG REWRITE and others). */

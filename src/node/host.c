@@ -224,6 +224,7 @@ static void facts_of_scrub(const struct scrub *scrub, struct host_facts *out)
 static void facts_of_loading(const struct node *node, struct host_facts *out)
 {
     out->loading = node->front.is_loading;
+    out->is_clustered = node->cluster.meta.is_clustered;
     if (node->loading != NULL) {
         struct load_progress progress = node_load_progress(node);
         out->loading_done_bytes = progress.done_bytes;
@@ -334,7 +335,8 @@ static void tell_services(struct node *node)
     acl_follow_options(&node->host);
     node->host.options.consistency_default = config->consistency;
     node->host.options.sentinel_master_name = config->sentinel_master_name;
-    node->host.options.lists_all_clients = config->client_list == CLIENT_LIST_CLUSTER;
+    node->host.options.reaches_all_clients = config->client_list == CLIENT_LIST_CLUSTER;
+    node->host.options.is_reach_written = config->source[CONFIG_ID_client_list] != SOURCE_DEFAULT;
     node->host.options.slots_per_node = node->dispatch.push->slots_per_node =
         config->slot_port_per_node;
 }
@@ -491,16 +493,20 @@ static int host_shutdown(struct host *host, enum host_shutdown how)
     return 0;
 }
 
-/* As in Redis, a second pause neither shortens nor weakens the first. */
 static void host_pause(struct host *host, uint64_t until_ms, bool writes_only)
 {
-    struct dispatch *dispatch = &node_of(host)->dispatch;
-    uint64_t end_ms = shard_timer_of(dispatch->shard, until_ms);
-    if (end_ms != 0 && dispatch->pause_until_ms > dispatch->shard->timer_ms) {
-        end_ms = end_ms > dispatch->pause_until_ms ? end_ms : dispatch->pause_until_ms;
-        writes_only &= (dispatch->holds & HOLD_PAUSE) == 0;
+    struct node *node = node_of(host);
+    if (until_ms == 0) {
+        cluster_pause_leave(&node->cluster);
+    } else {
+        front_pause(&node->dispatch, shard_timer_of(&node->shard, until_ms), writes_only);
     }
-    front_pause(dispatch, end_ms, writes_only);
+}
+
+static void host_pause_cluster(struct host *host, uint64_t until_ms, bool writes_only)
+{
+    struct node *node = node_of(host);
+    cluster_pause_set(&node->cluster, shard_timer_of(&node->shard, until_ms), writes_only);
 }
 
 static uint64_t host_pause_left_ms(struct host *host, bool *out_writes_only)
@@ -576,6 +582,7 @@ void host_init(struct node *node)
         .snapshot_start = host_snapshot_start,
         .shutdown = host_shutdown,
         .pause = host_pause,
+        .pause_cluster = host_pause_cluster,
         .pause_left_ms = host_pause_left_ms,
         .sleep = host_sleep,
         .unload = host_unload,

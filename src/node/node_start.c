@@ -33,6 +33,7 @@
 #include "node/node_unix_socket.h"
 #include "node/spent_options.h"
 #include "partition/recovery/recovery.h"
+#include "pubsub/relay.h"
 #include "repair/anti_entropy/verify.h"
 #include "request/exec/block/block.h"
 #include "request/exec/query/queries.h"
@@ -277,6 +278,10 @@ int node_listen(struct node *node, char *error, size_t error_size)
     };
     node->server = server_new(node->io, &options);
     node->cluster.server = node->server;
+    if (node->cluster.meta.is_clustered) {
+        /* Clients that connect while a member loads need ids that no other node gives out, too. */
+        server_number_from(node->server, relay_first_client_id(node->cluster.start));
+    }
     container_limit_clients(node);
     server_limit_arguments(node->server, config->proto_max_bulk_len,
                            config->client_query_buffer_limit);

@@ -30,11 +30,9 @@ enum {
 
 /* ── creating and freeing ────────────────────────────────────────────────────────────────────── */
 
-/* Returns the start of a node's range of client ids.  The ranges make ids differ between nodes, and
- * keep them exact as doubles. */
-static uint64_t first_client_id(uint64_t id)
+uint64_t relay_first_client_id(uint64_t start)
 {
-    return (id % CLIENT_RANGES + 1) << CLIENT_RANGE_BITS;
+    return (start % CLIENT_RANGES + 1) << CLIENT_RANGE_BITS;
 }
 
 static uint64_t node_of_client(struct push_router *router, uint64_t client)
@@ -42,7 +40,8 @@ static uint64_t node_of_client(struct push_router *router, uint64_t client)
     const struct relay *relay = OWNER_OF(router, struct relay, router);
     for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
         const struct relay_node *node = &relay->nodes[i];
-        if (node->to.is_open && (client ^ first_client_id(node->id)) >> CLIENT_RANGE_BITS == 0) {
+        if (node->to.is_open &&
+            (client ^ relay_first_client_id(node->id)) >> CLIENT_RANGE_BITS == 0) {
             return node->id;
         }
     }
@@ -80,7 +79,7 @@ static bool relay_begin(struct relay *relay)
     relay->push->router = &relay->router;
     relay->push->topics.is_shared = true;
     relay->push->id = relay->shard->consensus->options.start;
-    server_number_from(relay->push->server, first_client_id(relay->push->id));
+    server_number_from(relay->push->server, relay_first_client_id(relay->push->id));
     relay->nodes[RELAY_SELF].number = relay->shard->consensus->options.node;
     relay->nodes[RELAY_SELF].to.is_open = true;
     relay->is_starting = true;

@@ -51,6 +51,9 @@ struct relay *relay_new(struct shard *shard, struct peers *peers, const struct m
                         struct log *log);
 /* Frees the relay without replying to the clients that wait in it.  NULL is allowed. */
 void relay_free(struct relay *relay);
+/* Returns the start of a process's range of client ids, given the random number that identifies it.
+ * The ranges make ids differ between nodes, and keep them exact as doubles. */
+uint64_t relay_first_client_id(uint64_t start);
 
 enum relay_state {
     RELAY_READY,

@@ -160,7 +160,7 @@ class Run:
         with client.path.with_suffix(".log").open("a") as log:
             for near, far in client.connections().items():
                 with contextlib.suppress(OSError, EOFError):
-                    rows = self.system.at_port(far).command("CLIENT", "LIST", timeout_s=1)
+                    rows = self.system.clients_at(far)
                     print("stuck:", *re.findall(rf".* addr=\S+:{near} .*", rows), file=log)
 
     def restart_exited(self):

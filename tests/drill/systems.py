@@ -31,6 +31,12 @@ class System:
     def at_port(self, port):
         return next(node for node in self.nodes if port in (*node.data_ports, node.sentinel_port))
 
+    def clients_at(self, port):
+        """Returns the CLIENT LIST of that node alone, which waits for no other node."""
+        node = self.at_port(port)
+        clause = ("ON", node.name) if self.name == "minidb" else ()
+        return node.command("CLIENT", "LIST", *clause, timeout_s=1)
+
     def master_of(self, node):
         return self.at_port(int(demand(node, *MASTER, port=node.sentinel_port)[1]))
 

@@ -151,6 +151,9 @@ static void on_client_event(struct cluster *cluster, const struct peer_event *ev
 
 static void on_peer_event(struct cluster *cluster, const struct peer_event *event)
 {
+    if (cluster_pause_on_event(cluster, event)) {
+        return;
+    }
     if (event->kind == PEER_EVENT_UP) {
         hellos_on_link(cluster, event);
         cluster_look_at_epoch(cluster, event->hello->epoch);

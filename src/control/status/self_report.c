@@ -86,7 +86,14 @@ static void options_write(const struct cluster *cluster, struct buffer *out)
         }
         buffer_printf(out, "option %s ", self_report_option_name(i));
         size_t at = out->size;
-        config_value_text(cluster->config, alike[i], out);
+        if (alike[i] == CONFIG_ID_client_list &&
+            cluster->config->source[alike[i]] == SOURCE_DEFAULT &&
+            !feature_is_on(cluster->meta.cluster_version, FEATURE_CLUSTER_CLIENTS)) {
+            /* The default is not in force yet, so this node acts as those of older releases do. */
+            buffer_append_text(out, "node");
+        } else {
+            config_value_text(cluster->config, alike[i], out);
+        }
         for (; at < out->size; at++) {
             if (out->data[at] < ' ') {
                 out->data[at] = '?';

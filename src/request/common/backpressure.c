@@ -168,8 +168,10 @@ bool request_may_begin(const struct dispatch *dispatch, const struct request *re
 void backpressure_hold(struct dispatch *dispatch, enum dispatch_hold reason, bool on)
 {
     uint32_t holds = on ? dispatch->holds | reason : dispatch->holds & ~(uint32_t)reason;
-    if ((holds != 0) != (dispatch->holds != 0)) {
-        server_hold(dispatch->server, holds != 0);
+    /* Connections are still read during a pause, so that CLIENT UNPAUSE is seen. */
+    const uint32_t stops_reading = HOLD_LOG | HOLD_FORWARD;
+    if (((holds & stops_reading) != 0) != ((dispatch->holds & stops_reading) != 0)) {
+        server_hold(dispatch->server, (holds & stops_reading) != 0);
     }
     dispatch->holds = holds;
 }

@@ -198,7 +198,7 @@ struct dispatch {
     struct quorum *quorum;
     const struct leader_hints *hints;
 
-    /* The reasons why no connection is being read: a set of enum dispatch_hold. */
+    /* The reasons why no request may begin: a set of enum dispatch_hold. */
     uint32_t holds;
     /* The log space that has to become available before HOLD_LOG is lifted. */
     struct log_need awaited;

@@ -4,6 +4,7 @@
  */
 #include "request/front/front_internal.h"
 
+#include "base/compare.h"
 #include "base/mem.h"
 #include "changes/changes.h"
 #include "changes/psync/psync.h"
@@ -40,9 +41,14 @@ void front_deinit(struct dispatch *dispatch)
 
 void front_pause(struct dispatch *dispatch, uint64_t until_ms, bool writes_only)
 {
+    if (until_ms != 0 && dispatch->pause_until_ms > dispatch->shard->timer_ms) {
+        until_ms = max_u64(until_ms, dispatch->pause_until_ms);
+        writes_only &= (dispatch->holds & HOLD_PAUSE) == 0;
+    }
+    bool held_reads = (dispatch->holds & HOLD_PAUSE) != 0;
     dispatch->pause_until_ms = until_ms;
     backpressure_hold(dispatch, HOLD_PAUSE, until_ms != 0 && !writes_only);
-    if (until_ms == 0) {
+    if (until_ms == 0 || (held_reads && writes_only)) {
         server_wake_all(dispatch->server);
     }
 }

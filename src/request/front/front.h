@@ -77,7 +77,8 @@ void front_run_reads(struct dispatch *dispatch);
 /* Serves other clients while a script runs long: answers them with BUSY, and runs SCRIPT KILL and
  * the like. */
 void front_serve_busy(struct dispatch *dispatch);
-/* Carries out CLIENT PAUSE, or CLIENT UNPAUSE if until_ms is 0. */
+/* Carries out CLIENT PAUSE, or CLIENT UNPAUSE if until_ms is 0.  As in Redis, a second pause
+ * neither shortens nor weakens the first. */
 void front_pause(struct dispatch *dispatch, uint64_t until_ms, bool writes_only);
 /* Resumes all requests that waited for values that were only on disk, after those have been
  * read. */

@@ -3,6 +3,7 @@
  */
 #include "request/front/pipeline_order.h"
 
+#include "answer/remote_admin.h"
 #include "base/text.h"
 #include "config/config.h"
 #include "network/server/transaction.h"
@@ -294,16 +295,36 @@ COLD static bool master_query_waits(struct dispatch *dispatch, struct conn *conn
     return waits;
 }
 
+/* Returns true if a login, INFO or CLIENT LIST has to wait. */
+COLD static bool node_command_waits(struct dispatch *dispatch, const struct request *request)
+{
+    if ((request->command->flags & COMMAND_NOAUTH) != 0) {
+        return acl_login_waits(dispatch, request);
+    }
+    if (request->command->id == COMMAND_ID_info) {
+        return !dispatch->front->is_loading &&
+               info_waits(dispatch->host, request->conn, request->argc, request->argv);
+    }
+    if (request->command->run != client_list_command) {
+        return false;
+    }
+    /* Hundreds of workers that start together may each ask for the list.  Their wait must not count
+     * as the delay of a later login. */
+    conn_info(request->conn)->has_rested = false;
+    bool waits = dispatch->asks != NULL &&
+                 !remote_admin_has_room(dispatch->asks, host_member_count(dispatch->host) - 1);
+    if (waits) {
+        conn_rest(request->conn, 0);
+    }
+    return waits;
+}
+
 static bool waits_for_node(struct dispatch *dispatch, const struct request *request,
                            struct conn_info *info)
 {
     uint32_t flags = request->command->flags;
-    if (UNLIKELY((flags & COMMAND_NOAUTH) != 0)) {
-        return acl_login_waits(dispatch, request);
-    }
-    if (UNLIKELY(request->command->id == COMMAND_ID_info)) {
-        return !dispatch->front->is_loading &&
-               info_waits(dispatch->host, request->conn, request->argc, request->argv);
+    if (UNLIKELY((flags & (COMMAND_NOAUTH | COMMAND_FOR_NODES)) != 0)) {
+        return node_command_waits(dispatch, request);
     }
     if (UNLIKELY(request->command->run == sentinel_address_command)) {
         return master_query_waits(dispatch, request->conn);
@@ -345,7 +366,7 @@ COLD static bool is_dropped(const struct dispatch *dispatch, const struct reques
     return conn_drops(request->conn, conn_tickets(request->conn), wait);
 }
 
-/* Returns true if a write that has met CLIENT PAUSE is to be dropped because its client is gone. */
+/* Returns true if a request that has met CLIENT PAUSE is dropped because its client is gone. */
 COLD static bool is_dropped_in_pause(const struct dispatch *dispatch, struct conn *conn)
 {
     uint64_t stalled_ms = dispatch->shard->timer_ms - conn_state(conn)->order.stopped_ms;
@@ -365,6 +386,28 @@ void order_note_wait(const struct dispatch *dispatch, struct conn *conn)
 {
     struct conn_order *order = &conn_info(conn)->order;
     order->stopped_ms = order->stopped_ms != 0 ? order->stopped_ms : dispatch->shard->timer_ms;
+}
+
+bool order_passes_pause(const struct request *request)
+{
+    if (request->command == NULL || conn_port_kind(request->conn) == PORT_SENTINEL) {
+        return true;
+    }
+    uint32_t id = command_container(request->command)->id;
+    return (request->command->flags & COMMAND_NOAUTH) != 0 || id == COMMAND_ID_client ||
+           id == COMMAND_ID_select || id == COMMAND_ID_command || id == COMMAND_ID_consistency;
+}
+
+enum order_verdict order_hold_in_pause(struct dispatch *dispatch, struct conn *conn)
+{
+    struct conn_order *order = &conn_info(conn)->order;
+    if (order->has_met_pause && is_dropped_in_pause(dispatch, conn)) {
+        return ORDER_DROP;
+    }
+    order->has_met_pause = true;
+    order_note_wait(dispatch, conn);
+    conn_suspend(conn);
+    return ORDER_WAIT;
 }
 
 enum order_verdict order_decide(struct dispatch *dispatch, const struct request *request)

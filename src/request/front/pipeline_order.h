@@ -68,3 +68,8 @@ enum order_verdict order_decide(struct dispatch *dispatch, const struct request 
 /* Records when the connection's next request began to wait.  If the client disconnects, the length
  * of that wait decides whether the request is dropped. */
 void order_note_wait(const struct dispatch *dispatch, struct conn *conn);
+/* Returns true if the request is served during CLIENT PAUSE ALL.  A new connection must be able to
+ * log in and end the pause, and in Redis a Sentinel is not paused with its master. */
+bool order_passes_pause(const struct request *request);
+/* Decides on any other request during that pause: it waits, or is dropped if its client is gone. */
+enum order_verdict order_hold_in_pause(struct dispatch *dispatch, struct conn *conn);

@@ -239,7 +239,7 @@ static bool has_flag(const struct request *request, uint32_t flags)
 }
 
 /* Decides, in place of order_decide, whether a request may start if its client has closed the
- * connection or is about to be disconnected. */
+ * connection or is about to be disconnected, or during CLIENT PAUSE ALL. */
 COLD static enum order_verdict decide_parting(struct dispatch *dispatch,
                                               const struct request *request)
 {
@@ -252,6 +252,9 @@ COLD static enum order_verdict decide_parting(struct dispatch *dispatch,
         if (has_flag(request, COMMAND_READ)) {
             conn_note_given_up(conn);
         }
+    }
+    if ((dispatch->holds & HOLD_PAUSE) != 0 && !order_passes_pause(request)) {
+        return order_hold_in_pause(dispatch, conn);
     }
     bool waits = (conn_info(conn)->moving >= CONN_MOVING_DUE && moving_notice_holds(request)) ||
                  conn_draining_holds(dispatch, request);
@@ -274,7 +277,8 @@ static uint32_t batch_run(struct dispatch *dispatch, struct request *batch, uint
     struct conn_info *info = conn_info(conn);
     independent_follow(dispatch, conn);
     bool is_parting =
-        (dispatch->front->drain_kinds | info->close) != 0 || info->moving >= CONN_MOVING_DUE;
+        (dispatch->front->drain_kinds | info->close | (dispatch->holds & HOLD_PAUSE)) != 0 ||
+        info->moving >= CONN_MOVING_DUE;
     for (uint32_t i = 0; i < count; i++) {
         enum order_verdict verdict = UNLIKELY(is_parting) ? decide_parting(dispatch, &batch[i])
                                                           : order_decide(dispatch, &batch[i]);

@@ -3,12 +3,13 @@
  *
  * Everything is read from and written into struct conn_info; the server does the rest.
  *
- * Read next: network/server/server.h, client_filter.h, cmd_client_kill.c.
+ * Read next: network/server/server.h, client_filter.h, client_reach.h, cmd_client_kill.c.
  */
 #include "network/server/transaction.h"
 #include "services/acl/acl.h"
 #include "services/admin/admin.h"
-#include "services/admin/client_filter.h"
+#include "services/admin/client_arguments.h"
+#include "services/admin/client_reach.h"
 #include "services/admin/redis_role_reporting.h"
 #include "services/backup/completion_marker.h"
 #include "services/push/client_tracking.h"
@@ -169,24 +170,23 @@ void client_reply_command(struct command_ctx *ctx)
     reply_ok(ctx->reply);
 }
 
-/* CLIENT PAUSE timeout [WRITE | ALL] */
+static void pause_set(struct command_ctx *ctx, uint64_t until_ms, bool writes_only)
+{
+    struct host *host = ctx->host;
+    /* A node that is alone keeps the pause for the nodes that join it. */
+    bool is_for_cluster = ctx->caller != NULL ? ctx->is_for_cluster : client_means_cluster(ctx);
+    (is_for_cluster ? host->pause_cluster : host->pause)(host, until_ms, writes_only);
+}
+
 void client_pause_command(struct command_ctx *ctx)
 {
-    if (ctx->argc > 4) {
-        (void)args_syntax_error(ctx);
+    struct client_pause pause;
+    if (!client_pause_parse(ctx, &pause)) {
         return;
     }
-    bool writes_only = args_is(ctx, 3, "write");
-    if (ctx->argc == 4 && !writes_only && !args_is(ctx, 3, "all")) {
-        reply_error(ctx->reply, "ERR CLIENT PAUSE mode must be WRITE or ALL");
-        return;
-    }
-    uint64_t timeout_ms = 0;
-    if (!admin_timeout(ctx, 2, &timeout_ms)) {
-        return;
-    }
-    ctx->host->pause(ctx->host, ctx->now_ms + timeout_ms, writes_only);
-    if (ctx->caller != NULL) { /* with ON the reply says that the data stands still */
+    pause_set(ctx, ctx->now_ms + pause.timeout_ms, pause.writes_only);
+    if (ctx->caller != NULL) {
+        /* With other nodes, or with ON, the reply says that the data stands still. */
         ctx->wait = COMMAND_WAIT_WRITES;
     } else {
         reply_ok(ctx->reply);
@@ -195,23 +195,17 @@ void client_pause_command(struct command_ctx *ctx)
 
 void client_unpause_command(struct command_ctx *ctx)
 {
-    ctx->host->pause(ctx->host, 0, false);
+    pause_set(ctx, /* until_ms= */ 0, /* writes_only= */ false);
     reply_ok(ctx->reply);
 }
 
-/* CLIENT UNBLOCK client-id [TIMEOUT | ERROR] */
 void client_unblock_command(struct command_ctx *ctx)
 {
-    int64_t id = 0;
-    if (ctx->argc > 4) {
-        (void)args_syntax_error(ctx);
-    } else if (ctx->argc == 4 && !args_is(ctx, 3, "timeout") && !args_is(ctx, 3, "error")) {
-        reply_error(ctx->reply, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
-    } else if (args_i64(ctx, 2, &id)) {
-        struct conn *conn = server_find_conn(ctx->host->server, (uint64_t)id);
+    struct client_unblock unblock;
+    if (client_unblock_parse(ctx, &unblock)) {
+        struct conn *conn = server_find_conn(ctx->host->server, (uint64_t)unblock.id);
         struct conn_waiter *waiter = conn == NULL ? NULL : conn_info(conn)->waiter;
-        enum conn_interruption why = args_is(ctx, 3, "error") ? CONN_UNBLOCKED : CONN_TIMED_OUT;
-        reply_integer(ctx->reply, waiter != NULL && waiter->interrupt(waiter, why));
+        reply_integer(ctx->reply, waiter != NULL && waiter->interrupt(waiter, unblock.why));
     }
 }
 

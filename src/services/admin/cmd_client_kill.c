@@ -7,26 +7,23 @@
  * A client may kill itself; its connection then ends behind the reply.
  */
 #include "services/admin/admin.h"
-#include "services/admin/client_filter.h"
+#include "services/admin/client_arguments.h"
 
 static uint32_t kill_matching(struct command_ctx *ctx, const struct client_filter *filter);
 
 void client_kill_command(struct command_ctx *ctx)
 {
-    if (ctx->argc == 3) {
-        struct client_filter filter = {
-            .wanted[CLIENT_BY_ADDR] = { .is_given = true, .text = ctx->argv[2] },
-        };
-        if (kill_matching(ctx, &filter) == 0) {
-            reply_error(ctx->reply, "ERR No such client");
-        } else {
-            reply_ok(ctx->reply);
-        }
+    struct client_filter filter;
+    if (!client_kill_parse(ctx, &filter)) {
         return;
     }
-    struct client_filter filter = { .skips_caller = true };
-    if (client_filter_parse(ctx, &filter)) {
-        reply_integer(ctx->reply, kill_matching(ctx, &filter));
+    uint32_t killed = kill_matching(ctx, &filter);
+    if (!client_kill_is_by_address(ctx)) {
+        reply_integer(ctx->reply, killed);
+    } else if (killed == 0) {
+        reply_error(ctx->reply, "ERR No such client");
+    } else {
+        reply_ok(ctx->reply);
     }
 }
 

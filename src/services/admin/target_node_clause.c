@@ -6,6 +6,7 @@
 #include "base/arena.h"
 #include "services/acl/acl.h"
 #include "services/admin/admin.h"
+#include "services/admin/client_reach.h"
 #include "services/admin/topclients.h"
 #include "services/audit/audit.h"
 
@@ -75,10 +76,11 @@ static void clause_remove(struct command_ctx *ctx, uint32_t at)
 
 /* ── on the caller's node ────────────────────────────────────────────────────────────────────── */
 
-static bool is_loading(struct host *host)
+/* Returns false after replying with an error if this node still loads, and so knows no others. */
+static bool knows_members(struct command_ctx *ctx)
 {
-    struct host_facts facts = host_facts(host, FACTS_AT_HAND);
-    return facts.loading;
+    return !host_facts(ctx->host, FACTS_AT_HAND).loading ||
+           args_refuse(ctx, "LOADING minidb is loading the dataset in memory");
 }
 
 /* Returns true if the command may run on another node without the caller's identity, as it did in
@@ -91,18 +93,15 @@ static bool needs_no_caller(const struct command *command)
            command->run == client_list_command || command->id == COMMAND_ID_topclients;
 }
 
-bool on_applies(struct host *host, const struct command *command, uint32_t argc,
-                const struct slice *argv)
+bool on_applies(const struct command *command, uint32_t argc, const struct slice *argv)
 {
-    return on_is_named(command, argc, argv) || command->id == COMMAND_ID_topclients ||
-           (command->run == client_list_command && host->options.lists_all_clients &&
-            !(argc > 2 && slice_equal_nocase(argv[2], "id")) && !is_loading(host));
+    return on_is_named(command, argc, argv) || command->id == COMMAND_ID_topclients;
 }
 
 static bool target_find(struct command_ctx *ctx, struct slice name, struct on_plan *plan)
 {
-    if (is_loading(ctx->host)) {
-        return args_refuse(ctx, "LOADING minidb is loading the dataset in memory");
+    if (!knows_members(ctx)) {
+        return false;
     }
     plan->target = ON_ALL;
     if (!slice_equal_nocase(name, "all")) {
@@ -160,6 +159,11 @@ bool on_plan(struct command_ctx *ctx, struct on_plan *out)
     }
     if (on_is_named(command, ctx->argc, ctx->argv)) {
         return args_refuse(ctx, "ERR ON takes one node or ALL, at the end of the command");
+    }
+    if (at == 0 && client_may_reach_cluster(command)) {
+        ctx->is_for_cluster = true;
+        out->clients_max = client_reach_of(ctx).clients_max;
+        return knows_members(ctx);
     }
     return command->id != COMMAND_ID_topclients || topclients_plan(ctx, out);
 }

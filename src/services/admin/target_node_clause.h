@@ -16,10 +16,9 @@
 /* Returns true if the request has an ON clause, or a misplaced ON that its command would silently
  * ignore. */
 bool on_is_named(const struct command *command, uint32_t argc, const struct slice *argv);
-/* Returns true if a client's request needs on_plan, because it has an ON clause or goes to all
- * nodes by default. */
-bool on_applies(struct host *host, const struct command *command, uint32_t argc,
-                const struct slice *argv);
+/* Returns true if a client's request needs on_plan, because it has an ON clause or always goes to
+ * all nodes.  A CLIENT command also needs it if client_reach_of says so. */
+bool on_applies(const struct command *command, uint32_t argc, const struct slice *argv);
 
 struct on_plan {
     enum on_target {
@@ -27,8 +26,8 @@ struct on_plan {
         ON_MEMBER,
         /* The command runs on all nodes, and the reply maps each node's name to its reply. */
         ON_ALL,
-        /* The replies of all nodes are joined into one list.  CLIENT LIST does this with
-         * `client-list cluster`. */
+        /* The replies of all living nodes are joined into the reply of one Redis.  The CLIENT
+         * commands do this (client_reach.h). */
         ON_ALL_JOINED,
         /* The figures of all nodes are added up into one reply.  TOPCLIENTS does this. */
         ON_ALL_SUMMED,
@@ -38,6 +37,8 @@ struct on_plan {
     struct command_caller caller;
     /* For ON_ALL_SUMMED, the order and length of the TOPCLIENTS reply. */
     struct busiest_query query;
+    /* For ON_ALL_JOINED, this is client_reach.clients_max. */
+    uint32_t clients_max;
 };
 
 /* Decides on which nodes the command runs, and sets ctx's arguments to those that each node gets,

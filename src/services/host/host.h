@@ -54,8 +54,9 @@ enum host_debug { HOST_DEBUG_NO, HOST_DEBUG_LOCAL, HOST_DEBUG_YES }; /* enable-d
 struct host_options {
     struct config *config;
     const char *sentinel_master_name;
-    bool lists_all_clients; /* client-list cluster */
-    bool slots_per_node;    /* slot-port-per-node */
+    /* True with `client-list cluster`, and if that is written out rather than the default. */
+    bool reaches_all_clients, is_reach_written;
+    bool slots_per_node; /* slot-port-per-node */
     enum consistency consistency_default;
     enum host_debug debug;
     /* Options, by position: NULL name at the end.  Names are lower case and without repetition.
@@ -142,6 +143,8 @@ struct host {
     /* No writes (or nothing at all) from clients until the time: CLIENT PAUSE; 0: CLIENT UNPAUSE.
      */
     void (*pause)(struct host *host, uint64_t until_ms, bool writes_only);
+    /* The same for the whole cluster, including the nodes that are linked only later. */
+    void (*pause_cluster)(struct host *host, uint64_t until_ms, bool writes_only);
     /* What is left of the pause; 0: there is none.  May be NULL. */
     uint64_t (*pause_left_ms)(struct host *host, bool *out_writes_only);
     /* DEBUG SLEEP: blocks the data thread.  Bounded by the caller. */

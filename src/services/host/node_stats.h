@@ -147,6 +147,8 @@ struct host_facts {
     const char *maxmemory_policy;
     uint64_t cpu_user_us, cpu_system_us, cpu_user_children_us, cpu_system_children_us;
     bool loading, snapshot_running, snapshot_last_ok, disk_full;
+    /* True if the node belongs to a cluster.  That is known even while it loads. */
+    bool is_clustered;
     /* True if writes to the log have not completed for a while. */
     bool disk_stalled;
     /* The number of injected faults (FAULT) that are in force. */

@@ -104,13 +104,10 @@ class ThreeNodes(harness.TestCase):
         for node in alive:
             client = self.enterContext(wire.Client(node.port))
             client.call("CLIENT", "SETNAME", f"at{len(alive)}-n{node.number}")
-        self.assertEqual(client.call("CLIENT", "LIST").count(b" name=at%d-" % len(alive)), 1)
-        client.call("CONFIG", "SET", "client-list", "cluster")
         listed = client.call("CLIENT", "LIST", "TYPE", "NORMAL").decode()
         for node in alive:
             name = f"n{node.number}"
             self.assertRegex(listed, f" name=at{len(alive)}-{name} .* node={name}\n")
-        client.call("CONFIG", "SET", "client-list", "node")
 
     def test_the_master_is_followed_while_nodes_die(self):
         nodes = self.enterContext(cluster.Quick(3, "--partitions", "16", "--sentinel-master-name",

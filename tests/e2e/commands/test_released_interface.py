@@ -48,6 +48,10 @@ for _release in "0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "
     CORRECTED.setdefault((_release, "options"), {}).update({
         "/appendfsync/default was everysec, is always": "a power loss takes no acknowledged write",
     })
+for _release in "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0":
+    CORRECTED[_release, "options"].update({
+        "/client-list/default was node, is cluster": "as in one Redis, CLIENT means all clients",
+    })
 for _release in "0.5.0", "0.6.0", "0.7.0", "0.8.0":
     CORRECTED[_release, "options"].update({
         "/psync-modules/default was no, is refuse": "a replica that lacks keys does not look whole",

@@ -126,8 +126,8 @@ class Clients(unittest.TestCase):
                 for node in nodes.nodes[1:]:
                     node.signal(signal.SIGSTOP)
                 writer.send(wire.encode("SET", "k", "v" * 1000) * 50)
-                await_true("the writes are charged",
-                           lambda: figure(client, "argv-mem", "CLIENT", "LIST") > 2 * 50 * 1000)
+                await_true("the writes are charged", lambda: figure(
+                    client, "argv-mem", "CLIENT", "LIST", "ON", "n1") > 2 * 50 * 1000)
                 self.assertGreater(figure(client, "clients_waiting_request_bytes"), 2 * 50 * 1000)
                 counter.send(b"DBSIZE\r\n" * 4000)
                 await_true("it is slowed", lambda: figure(client, "clients_held_back") > 0)

@@ -247,7 +247,8 @@ class BySentinel(Applications, harness.TestCase):
         cls.start(ports, ports)
         cls.give(5)
         cls.await_done(5)
-        max(nodes.nodes, key=lambda node: len(node.command("CLIENT", "LIST"))).kill()
+        max(nodes.nodes,
+            key=lambda node: len(node.command("CLIENT", "LIST", "ON", f"n{node.number}"))).kill()
         cls.give(JOBS // 3)
         cls.await_done(cls.given)
 

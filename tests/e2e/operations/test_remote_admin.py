@@ -158,7 +158,7 @@ class OnNodes(harness.TestCase):
         number = waiter.command("CLIENT", "ID")
         waiter.send("BLPOP", "empty", 0)
         await_true("it waits", lambda: "flags=b" in on_all(admin, "CLIENT", "LIST")["n2"])
-        self.assertEqual(admin.command("CLIENT", "UNBLOCK", number), 0)
+        self.assertEqual(admin.command("CLIENT", "UNBLOCK", number, "ON", "n1"), 0)
         self.assertEqual(admin.command("CLIENT", "UNBLOCK", number, "ON", "n2"), 1)
         self.assertEqual(waiter.file.readline(), b"*-1\r\n")
         self.assertEqual(on_all(admin, "CLIENT", "KILL", "ID", number), {"n1": 0, "n2": 1, "n3": 0})
@@ -209,7 +209,7 @@ class OnNodes(harness.TestCase):
         self.assertEqual(leader.command("CONFIG", "SET", "maxmemory", used - (5 << 20)), "OK")
         self.assertEqual([evicted() for _ in range(20)], [0] * 20)
         writer = self.connect(leader.number % 3)
-        writer.command("CLIENT", "UNPAUSE")
+        writer.command("CLIENT", "UNPAUSE", "ON", f"n{leader.number % 3 + 1}")
         for i in range(12, 52):
             await_true("there is room", lambda i=i: (
                 said := writer.command("SETRANGE", f"{{k}}{i}", 999_999, "v")) == 10**6 or said)

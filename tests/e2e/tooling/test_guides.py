@@ -95,7 +95,7 @@ class Developer(Reader):
 
         def look():
             found.extend(name for name, host in NODES.items() if re.search(
-                r"cmd=b[lrz]pop", self.typed(f"minidb-cli -h {host} CLIENT LIST")))
+                r"cmd=b[lrz]pop", self.typed(f"minidb-cli -h {host} CLIENT LIST ON {name}")))
             return bool(found)
         harness.await_true("the worker waits for a job", look, WAIT_S, pause_s=1)
         return found[0]

@@ -459,6 +459,7 @@ TEST(a_wait_that_is_ended_logs_nothing_and_pops_nothing_later)
     CHECK_EQ(logged_by(nodes.leader), before);
 
     struct sim_client *paused = waiter_at(nodes.first, move_job);
+    CHECK(begins(ASK(nodes.first, "CONFIG", "SET", "client-list", "node"), "+OK"));
     CHECK(begins(ASK(nodes.first, "CLIENT", "PAUSE", "1000", "WRITE"), "+OK"));
     wait_ms(&nodes, 20);
     CHECK_EQ(number_of(ASK(nodes.leader, "RPUSH", "k", "job")), 1);

@@ -158,7 +158,9 @@ static int64_t returned_after_leaving(const char *patterns, const char *key, enu
     say_about(worker, "LPOP", key);
     run_ms(&scene, how == FALLS_SILENT ? 2 * (uint64_t)BACK_MS : 30);
     if (how == IS_KILLED) {
-        (void)client_at(&scene, at, "CLIENT KILL TYPE normal\r\n");
+        char kill[64];
+        (void)snprintf(kill, sizeof(kill), "CLIENT KILL TYPE normal ON %s\r\n", at->config.node_id);
+        (void)client_at(&scene, at, kill);
     }
     hang_up(&scene, worker);
     cut_clients(at, false);

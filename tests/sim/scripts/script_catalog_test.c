@@ -263,6 +263,7 @@ TEST(a_pause_does_not_use_up_the_time_of_a_change)
 {
     struct several nodes = sharded_plainly();
     struct sim_client *other = sim_client_connect(nodes.world, nodes.second->node, PORT, NULL);
+    CHECK(begins(ASK(nodes.second, "CONFIG", "SET", "client-list", "node"), "+OK"));
     cut_off(&nodes, nodes.outsider);
     send_text(nodes.second, "FUNCTION FLUSH\r\n");
     CHECK_EQ(strlen(answers(nodes.second, 200)), 0);

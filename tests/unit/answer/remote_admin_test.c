@@ -4,6 +4,7 @@
  */
 #include "answer/remote_admin.h"
 
+#include "base/features.h"
 #include "base/limits.h"
 #include "command/command.h"
 #include "network/peer/peers.h"
@@ -33,6 +34,7 @@ struct node {
     struct asks *asks;
     struct dispatch dispatch;
     const struct command_caller *caller;
+    uint8_t cluster_version;
 };
 
 /* ── what is made up ─────────────────────────────────────────────────────────────────────────── */
@@ -110,8 +112,9 @@ static void run_asked(void *owner, const struct ask *ask)
 static void node_init(struct node *node, unsigned number)
 {
     *node = (struct node){ .peers = { .number = number, .is_up = true } };
+    node->cluster_version = VERSION_NEWEST;
     answers_init(&node->answers, NULL);
-    node->asks = remote_admin_new(&node->peers, &node->answers, NULL);
+    node->asks = remote_admin_new(&node->peers, &node->answers, &node->cluster_version, NULL);
     node->dispatch = (struct dispatch){ .answers = &node->answers, .resp = "+OK\r\n" };
 }
 
@@ -285,6 +288,48 @@ TEST(a_reply_waits_for_room_on_its_link)
     CHECK_EQ(answers_move(&a, told, sizeof(told)), 1);
     CHECK(strcmp(told, "+OK\r\n") == 0);
     END;
+}
+
+TEST(a_long_reply_travels_in_pieces_if_the_cluster_knows_them)
+{
+    enum { SIZE = 2 * ASK_REPLY_BYTES_MAX + 5 };
+    struct buffer resp = { 0 };
+    buffer_printf(&resp, "$%d\r\n", (int)SIZE);
+    for (uint32_t i = 0; i < SIZE; i++) {
+        buffer_append_byte(&resp, (char)('a' + i % 23));
+    }
+    buffer_append(&resp, "\r\n", 3);
+    WORLD;
+    b.dispatch.resp = resp.data;
+    ask(&a, 1000);
+    deliver(&a, &b);
+    remote_admin_step(b.asks, 1000);
+    CHECK_EQ(b.peers.count, 4);
+    deliver(&b, &a);
+    struct passed_answer answer;
+    size_t at = 0;
+    CHECK(answers_take_passed(&a.answers, &at, &answer));
+    CHECK(slice_equal(answer.resp, slice_from(resp.data)));
+    CHECK(!answers_take_passed(&a.answers, &at, &answer));
+
+    /* Pieces that come too late are ignored. */
+    ask(&a, 1000);
+    deliver(&a, &b);
+    remote_admin_step(b.asks, 1000);
+    remote_admin_step(a.asks, 6000);
+    deliver(&b, &a);
+    CHECK_EQ(answers_move(&a, told, sizeof(told)), 1);
+    CHECK(begins(told, "-UNKNOWN "));
+    CHECK_EQ(a.peers.closed, 0);
+
+    b.cluster_version = VERSION_0_8;
+    ask(&a, 6000);
+    deliver(&a, &b);
+    deliver(&b, &a);
+    CHECK_EQ(answers_move(&a, told, sizeof(told)), 1);
+    CHECK(begins(told, "-ERR the reply is too large"));
+    END;
+    buffer_free(&resp);
 }
 
 TEST(only_so_many_at_a_time)

@@ -13,6 +13,7 @@
 #include "io/io.h"
 #include "request/exec/admin/admin_internal.h"
 #include "request/exec/forward/forward.h"
+#include "services/admin/client_reach.h"
 #include "services/audit/audit.h"
 
 struct command_ctx admin_context(struct dispatch *dispatch, const struct request *request,
@@ -134,10 +135,24 @@ static enum outcome run_on_nodes(struct dispatch *dispatch, struct request *requ
     return OUTCOME_WAITING;
 }
 
+static bool needs_plan(struct dispatch *dispatch, const struct request *request)
+{
+    if (on_applies(request->command, request->argc, request->argv)) {
+        return true;
+    }
+    if (!client_may_reach_cluster(request->command)) {
+        return false;
+    }
+    /* An error in the arguments is discarded here, because this node's run reports it again. */
+    struct reply capture;
+    capture_begin(dispatch, &capture);
+    struct command_ctx ctx = admin_context(dispatch, request, &capture);
+    return client_reach_of(&ctx).needs_others;
+}
+
 enum outcome admin_run(struct dispatch *dispatch, struct request *request)
 {
-    if (request->conn != NULL &&
-        on_applies(dispatch->host, request->command, request->argc, request->argv)) {
+    if (request->conn != NULL && needs_plan(dispatch, request)) {
         return run_on_nodes(dispatch, request);
     }
     if (command_may_wait(request->command, request->argv, request->argc)) {

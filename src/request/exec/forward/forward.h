@@ -90,6 +90,9 @@ void forward_set_relay(struct forward *forward, struct relay *relay,
 void forward_send(struct forward *forward, const struct request *request, uint64_t now_ms);
 /* Right after that: it has waited in another executor since then, and keeps its deadline. */
 void forward_backdate(struct forward *forward, uint64_t since_ms);
+/* Fails the writes of this node's clients that wait for a leader, and have surely not run.  They
+ * would otherwise run in the middle of a pause of which this node learns late. */
+void forward_refuse_stalled_writes(struct forward *forward);
 /* Both for a request as the router has it (forward_request.c).  Always OUTCOME_WAITING. */
 enum outcome forward_request(struct dispatch *dispatch, struct request *request);
 /* For one that has waited in an executor, or is this node's own: it goes to the leader.  That of

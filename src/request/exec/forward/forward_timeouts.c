@@ -24,18 +24,21 @@ void kept_fail(struct forward *forward, struct kept *kept, const char *message)
     answer_error(forward->answers, &asker, command, message);
 }
 
+static bool lacks_leader(const struct forward *forward, const struct kept_group *group)
+{
+    const struct consensus *consensus = forward->consensus;
+    return group->route == NULL ||
+           (group->route == forward->routes[0] &&
+            consensus_is_stuck(consensus, consensus_replica(consensus, group->number)));
+}
+
 bool kept_drops(const struct forward *forward, const struct kept *kept)
 {
     if (LIKELY(!request_is_deserted(&kept->request))) {
         return false;
     }
     const struct kept_group *group = kept->group;
-    const struct consensus *consensus = forward->consensus;
-    bool is_leaderless =
-        group->route == NULL ||
-        (group->route == forward->routes[0] &&
-         consensus_is_stuck(consensus, consensus_replica(consensus, group->number)));
-    uint64_t silent_ms = is_leaderless ? forward->now_ms : group->route->silent_ms;
+    uint64_t silent_ms = lacks_leader(forward, group) ? forward->now_ms : group->route->silent_ms;
     uint64_t until_ms = silent_ms > group->stalled_ms ? silent_ms : group->stalled_ms;
     struct conn_wait wait = {
         .is_pop = kept->request.is_pop,
@@ -64,6 +67,22 @@ void kept_doubts_settle(struct forward *forward, struct kept_group *group)
             kept_fail(forward, kept,
                       "UNKNOWN the cluster's leader changed or became unreachable; check if the "
                       "command took effect");
+        }
+    }
+}
+
+void forward_refuse_stalled_writes(struct forward *forward)
+{
+    for (struct list *passed = &forward->ages; passed->next != &forward->ages;) {
+        struct kept *kept = OWNER_OF(passed->next, struct kept, in_age);
+        const struct request *request = &kept->request;
+        if (request->kind == REQUEST_WRITE && request->scope != GROUP_META && kept->doubts == 0 &&
+            asker_conn(&request->asker) != NULL && lacks_leader(forward, kept->group)) {
+            kept_fail(forward, kept,
+                      "NOQUORUM the cluster was paused while this node had no leader; the request "
+                      "was not carried out");
+        } else {
+            passed = passed->next;
         }
     }
 }

@@ -1,0 +1,93 @@
+/*
+ * cluster_pause.c — see cluster_pause.h.
+ */
+#include "control/clients/cluster_pause.h"
+
+#include "base/compare.h"
+#include "base/endian.h"
+#include "control/cluster.h"
+#include "network/peer/peers.h"
+#include "partition/shard.h"
+#include "request/exec/forward/forward.h"
+#include "request/front/front.h"
+
+enum { PEER_FRAME_PAUSE = 147, PAUSE_BYTES = 17 };
+enum { FLAG_WRITES_ONLY = 1, FLAG_NEW_LINK = 2 };
+
+static uint64_t left_ms_of(const struct cluster *cluster)
+{
+    uint64_t now_ms = cluster->shard->timer_ms;
+    return cluster->pause.until_ms > now_ms ? cluster->pause.until_ms - now_ms : 0;
+}
+
+static void tell(struct cluster *cluster, uint64_t link, uint8_t flags)
+{
+    char body[PAUSE_BYTES];
+    store_u64(body, cluster->pause.stamp);
+    store_u64(body + 8, left_ms_of(cluster));
+    body[16] = (char)(flags | (cluster->pause.writes_only ? FLAG_WRITES_ONLY : 0));
+    (void)peers_frame_send(cluster->peers, link, PEER_FRAME_PAUSE, slice_make(body, sizeof(body)));
+}
+
+/* Records a later PAUSE or UNPAUSE, and passes it on.  As on one node, a second pause neither
+ * shortens nor weakens the first. */
+static void adopt(struct cluster *cluster, struct cluster_pause later)
+{
+    if (later.until_ms != 0 && left_ms_of(cluster) > 0) {
+        later.until_ms = max_u64(later.until_ms, cluster->pause.until_ms);
+        later.writes_only &= cluster->pause.writes_only;
+    }
+    cluster->pause = later;
+    for (uint32_t i = 0; cluster->asks != NULL && i < cluster->members.count; i++) {
+        uint64_t number = cluster->members.items[i].number;
+        tell(cluster, peers_linked(cluster->peers, number, PEER_CLIENT), /* flags= */ 0);
+    }
+}
+
+void cluster_pause_set(struct cluster *cluster, uint64_t until_ms, bool writes_only)
+{
+    uint64_t stamp = max_u64(cluster->shard->now_ms, cluster->pause.stamp + 1);
+    adopt(cluster, (struct cluster_pause){ stamp, until_ms, writes_only });
+    front_pause(cluster->dispatch, until_ms, writes_only);
+}
+
+void cluster_pause_leave(struct cluster *cluster)
+{
+    cluster->pause.until_ms = 0;
+    front_pause(cluster->dispatch, /* until_ms= */ 0, /* writes_only= */ false);
+}
+
+static void take_later(struct cluster *cluster, uint64_t stamp, uint64_t left_ms, uint8_t flags)
+{
+    uint64_t until_ms = left_ms > 0 ? cluster->shard->timer_ms + min_u64(left_ms, INT64_MAX) : 0;
+    bool writes_only = (flags & FLAG_WRITES_ONLY) != 0;
+    /* The end of the cluster's pause leaves one alone that was only meant for this node. */
+    if (until_ms != 0 || left_ms_of(cluster) > 0) {
+        front_pause(cluster->dispatch, until_ms, writes_only);
+    }
+    adopt(cluster, (struct cluster_pause){ stamp, until_ms, writes_only });
+    if (until_ms != 0 && (flags & FLAG_NEW_LINK) != 0) {
+        forward_refuse_stalled_writes(cluster->forward);
+    }
+}
+
+bool cluster_pause_on_event(struct cluster *cluster, const struct peer_event *event)
+{
+    if (event->channel != PEER_RAFT && event->channel != PEER_CLIENT) {
+        return false;
+    }
+    if (event->kind == PEER_EVENT_UP && left_ms_of(cluster) > 0) {
+        tell(cluster, event->link, FLAG_NEW_LINK);
+    }
+    if (event->kind != PEER_EVENT_FRAME || event->frame_kind != PEER_FRAME_PAUSE ||
+        event->body.size != PAUSE_BYTES) {
+        return false;
+    }
+    uint64_t stamp = load_u64(event->body.data);
+    if (stamp > cluster->pause.stamp) {
+        take_later(cluster, stamp, load_u64(event->body.data + 8), (uint8_t)event->body.data[16]);
+    } else if (stamp < cluster->pause.stamp) {
+        tell(cluster, event->link, /* flags= */ 0);
+    }
+    return true;
+}
