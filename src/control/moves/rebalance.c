@@ -504,8 +504,10 @@ void rebalance_step(struct cluster *cluster)
         bool moves = replica_is_leader(replica) && migration_make(cluster, replica, &migration);
         cluster->moves->phases[i] = moves ? MIGRATION_SWITCHING : MIGRATION_SETTLED;
         if (moves) {
-            migration_count(&migration, &budget);
             second_votes_note(cluster, replica, &migration, &seconds);
+            /* The copy for a substitute takes its share of the budget too. */
+            (void)room_consider(cluster, replica, &migration);
+            migration_count(&migration, &budget);
         }
     }
     for (uint32_t i = 0; i < consensus->count; i++) {

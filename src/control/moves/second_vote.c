@@ -65,7 +65,7 @@ void second_votes_note(const struct cluster *cluster, const struct replica *repl
     }
 }
 
-static bool is_steady(const struct cluster *cluster, uint64_t node)
+bool second_vote_is_steady(const struct cluster *cluster, uint64_t node)
 {
     return liveness_alive_ms(cluster, node) >= STEADY_MS && !hellos_is_stopping(cluster, node) &&
            trouble_disk(cluster, node) == DISK_OK;
@@ -82,7 +82,8 @@ void second_votes_offer(const struct cluster *cluster, const struct replica *rep
         if (node->should_vote && !node->votes) {
             uint32_t place = place_of(cluster, node);
             node->may_be_second =
-                is_steady(cluster, node->node) && !node_set_has(&votes->behind, place) &&
+                second_vote_is_steady(cluster, node->node) &&
+                !node_set_has(&votes->behind, place) &&
                 (replica->group != GROUP_META || !node_set_has(&votes->awaited, place));
         }
     }

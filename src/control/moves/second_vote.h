@@ -36,3 +36,5 @@ void second_votes_note(const struct cluster *cluster, const struct replica *repl
 /* Sets `may_be_second` in the group's nodes. */
 void second_votes_offer(const struct cluster *cluster, const struct replica *replica,
                         const struct second_votes *votes, struct migration *migration);
+/* Returns true if the node has run for a while, is not stopping, and its disk works. */
+bool second_vote_is_steady(const struct cluster *cluster, uint64_t node);

@@ -8,6 +8,7 @@
 #include "control/cluster.h"
 #include "control/health/capacity_reports.h"
 #include "control/health/liveness.h"
+#include "control/moves/second_vote.h"
 #include "control/status/capacity_check.h"
 #include "replication/consensus.h"
 #include "sharding/migration.h"
@@ -83,8 +84,8 @@ static uint32_t percent_full(const struct fit_node *node)
     return (uint32_t)min_u64(most, 100);
 }
 
-/* Returns the best node that offers to take the group, or NULL.  A copy that has begun comes first,
- * then a zone with few of the voters, and then the emptiest node. */
+/* Returns the best node that offers to take the group, or NULL.  A zone with few of the voters
+ * comes first, then a copy that has begun, and then the emptiest node. */
 static const struct member *choose(const struct cluster *cluster, const struct replica *replica,
                                    struct migration *migration)
 {
@@ -98,8 +99,8 @@ static const struct member *choose(const struct cluster *cluster, const struct r
             intake_verdict_of(cluster, member->number, replica->group) != INTAKE_TAKEN) {
             continue;
         }
-        uint32_t cost = (uint32_t)(node == NULL) << 16 |
-                        voters_in_zone(cluster, migration, member->zone) << 8 |
+        uint32_t cost = voters_in_zone(cluster, migration, member->zone) << 16 |
+                        (uint32_t)(node == NULL) << 8 |
                         percent_full(&footprints_of(cluster, member)->node);
         best = cost < lowest ? member : best;
         lowest = cost < lowest ? cost : lowest;
@@ -107,15 +108,21 @@ static const struct member *choose(const struct cluster *cluster, const struct r
     return best;
 }
 
-/* Takes one lost voter out of the goal, if there is any. */
-static void lost_voter_release(const struct cluster *cluster, struct migration *migration)
+/* Takes one lost voter out of the goal, if there is any.  An earlier incarnation of the substitute
+ * goes first, because a group cannot have both. */
+static void lost_voter_release(const struct cluster *cluster, struct migration *migration,
+                               uint64_t substitute)
 {
+    struct migration_node *lost = NULL;
     for (uint32_t i = 0; i < migration->count; i++) {
         struct migration_node *node = &migration->nodes[i];
-        if (node->should_vote && !will_vote(cluster, node)) {
-            node->should_hold = node->should_vote = false;
-            return;
+        if (node->should_vote && !will_vote(cluster, node) &&
+            (lost == NULL || node->node == substitute)) {
+            lost = node;
         }
+    }
+    if (lost != NULL) {
+        lost->should_hold = lost->should_vote = false;
     }
 }
 
@@ -142,8 +149,9 @@ void substitutes_add(struct cluster *cluster, const struct replica *replica,
                                              .incarnation = member->incarnation,
                                              .is_alive = true };
         }
-        /* A substitute may be the second voter, because no share of its own is still to come. */
-        node->should_hold = node->should_vote = node->may_be_second = true;
-        lost_voter_release(cluster, migration);
+        node->should_hold = node->should_vote = true;
+        /* A substitute has no share of its own that a second vote would have to wait for. */
+        node->may_be_second = second_vote_is_steady(cluster, node->node);
+        lost_voter_release(cluster, migration, node->node);
     }
 }
