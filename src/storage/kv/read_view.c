@@ -13,6 +13,9 @@
 #include "storage/kv/kv_internal.h"
 #include "storage/values/items_large_value.h"
 
+/* All views of one owner together may hold as much as this many full ones. */
+enum { VIEWS_AT_THEIR_MOST = 4 };
+
 struct before_image {
     /* The key's old entry, or NULL if it had none of the view's type. */
     struct kv_entry *entry;
@@ -188,7 +191,9 @@ static void on_change(void *context, const struct key_change *change)
         charge_unshared(view, image, change);
     }
     report_bytes(view);
-    if (view->bytes > view->budget.bytes_max) {
+    if (view->bytes > view->budget.bytes_max ||
+        (image != NULL &&
+         *view->budget.held_bytes / VIEWS_AT_THEIR_MOST > view->budget.bytes_max)) {
         view->has_overflowed = true;
         free_images(view);
     }

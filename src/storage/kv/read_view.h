@@ -18,7 +18,7 @@ struct read_view;
 /* The memory that a read view may take. */
 struct read_view_budget {
     uint64_t bytes_max;
-    /* The owner's counter, to which the view adds what it holds. */
+    /* The owner's counter, to which the view adds what it holds.  The sum has a bound too. */
     uint64_t *held_bytes;
 };
 

@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "storage/kv/kv_entry.h"
+#include "storage/series/series_rules.h"
 
 /* This is Redis's limit. */
 enum { SELECTED_MAX = 50 };
@@ -118,18 +119,19 @@ const char *label_query_read(uint32_t argc, const struct slice *argv, struct lab
     return ranges_read(words, slice_equal_nocase(argv[0], "ts.mrevrange"), out);
 }
 
-/* With LATEST any series may be the source of one that matches.  This runs within a write, so it
+/* With LATEST any series with a rule may be the source of one that matches.  This runs within a write, so it
  * rather says yes than compare many labels. */
 static bool may_read(const void *context, struct slice, const struct kv_entry *entry)
 {
     enum { COMPARED_BYTES_MAX = 4096 };
     const struct label_query *query = context;
-    if (query->range.wants_open_bucket || kv_entry_is_stub(entry)) {
+    if (kv_entry_is_stub(entry)) {
         return true;
     }
     struct series series = series_of(kv_entry_large(entry));
     struct slice labels = series_labels(&series);
-    return query->filter.count * (labels.size + 1) > COMPARED_BYTES_MAX ||
+    return (query->range.wants_open_bucket && series_rules_count(&series) > 0) ||
+           query->filter.count * (labels.size + 1) > COMPARED_BYTES_MAX ||
            label_filter_matches(&query->filter, labels, /* pace= */ NULL);
 }
 

@@ -249,7 +249,7 @@ static void run_part(struct query_job *job)
     bool has_snapshot = await_snapshot(part);
     if (!has_snapshot) {
         part->outcome = PART_WORKING;
-    } else if (part->snapshot->has_failed) {
+    } else if (part->snapshot->has_failed && part->call->kind == ROUND_HITS) {
         part->view_state = READ_VIEW_OVERFLOWED;
     } else if (part->call->kind == ROUND_INFO) {
         query_info_write(part, &part->unbuilt);
