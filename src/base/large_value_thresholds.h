@@ -59,9 +59,9 @@ struct thresholds {
     /* The most bytes that a participant in a cross-group transaction may log for its other
      * partitions, besides the partition to which the coordinator's messages are addressed. */
     uint32_t txn_shares_bytes;
-    /* The most keys that FLUSHDB deletes in one atomic batch while other databases also have
-     * keys. */
-    uint32_t atomic_flush_keys;
+    /* The most keys that FLUSHDB removes from a partition at once while other databases also have
+     * keys there.  More are hidden at once, and removed in the background. */
+    uint32_t flush_keys;
     /* The number of lock waits after which a key counts as contended.  With 0, every key is
      * contended. */
     uint32_t contended_waits;

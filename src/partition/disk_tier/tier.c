@@ -13,6 +13,7 @@
 #include "replication/consensus.h"
 #include "storage/kv/kv_digest.h"
 #include "storage/kv/kv_entry.h"
+#include "storage/kv/kv_flush.h"
 
 #include <errno.h>
 
@@ -190,6 +191,7 @@ static void count(struct tier *tier)
 {
     const struct keyspace *keyspace = &tier->shard->keyspace;
     struct tier_counts sum = { .values.is_counted = true };
+    bool is_sweeping = false;
     for (uint32_t i = 0; i < keyspace->count; i++) {
         struct kv *kv = keyspace->partitions[i];
         const struct kv_tier_stats *own = kv_tier_stats(kv);
@@ -200,12 +202,14 @@ static void count(struct tier *tier)
         }
         sum.memory_bytes += kv_stats(kv)->memory_bytes;
         sum.staying_bytes += kv_stats(kv)->data_bytes;
+        is_sweeping |= kv_has_flushed(kv);
         if (kv_tier_stats(kv) != NULL) {
             count_partition(tier, i, &sum);
         }
     }
     tier->counts = sum;
-    tier->entries_applied = tier->shard->entries_applied;
+    /* A sweep changes the counts although no entry is applied, so they are out of date at once. */
+    tier->entries_applied = is_sweeping ? UINT64_MAX : tier->shard->entries_applied;
     tier->replacements = keyspace->replacements;
     tier->is_count_due = false;
 }
@@ -219,8 +223,9 @@ static void count_keys(struct tier *tier)
     for (uint32_t i = 0; i < keyspace->count && left > 0; i++) {
         struct kv *kv = keyspace->partitions[i];
         if (kv_tier_stats(kv) != NULL && !kv_tier_stats(kv)->is_counted) {
+            uint64_t entries = kv_has_flushed(kv) ? left : kv_stats(kv)->keys;
             kv_tier_count(kv, (uint32_t)left);
-            left = minus(left, kv_stats(kv)->keys);
+            left = minus(left, entries);
         }
     }
     tier->is_count_due = true;

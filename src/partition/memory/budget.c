@@ -9,6 +9,7 @@
 #include "partition/shard.h"
 #include "replication/consensus.h"
 #include "search/local_indexes.h"
+#include "storage/kv/kv_flush.h"
 
 enum {
     QUOTA_BYTES = 8,
@@ -236,8 +237,9 @@ static struct shared shared_with(const struct budget *budget, uint64_t node, enu
     struct shared sum = { 0, 0 };
     for (uint32_t i = 0; i < keyspace->count; i++) {
         if (budget_is_shared(budget, i, node) && (side == QUOTA_GIVER || !is_leaving(budget, i))) {
-            sum.quota_bytes += quota_bytes_of(kv_stats(keyspace->partitions[i]));
-            sum.data_bytes += kv_stats(keyspace->partitions[i])->data_bytes;
+            struct kv_stats stats = kv_live_stats(keyspace->partitions[i]);
+            sum.quota_bytes += quota_bytes_of(&stats);
+            sum.data_bytes += stats.data_bytes;
         }
     }
     return sum;

@@ -13,6 +13,7 @@
 #include "repair/anti_entropy/verify_internal.h"
 #include "replication/consensus.h"
 #include "storage/kv/kv_checksum.h"
+#include "storage/kv/kv_flush.h"
 
 enum {
     NS_PER_MS = 1000000,
@@ -214,6 +215,18 @@ static uint32_t tick_partitions(const struct verify *verify)
     return (verify->shard->keyspace.count + ROUND_TICKS - 1) / ROUND_TICKS;
 }
 
+/* Returns true while this node has flushed entries.  Routine comparisons wait for that to end,
+ * because each would pause its group until the partition is swept. */
+static bool is_sweeping(const struct verify *verify)
+{
+    const struct keyspace *keyspace = &verify->shard->keyspace;
+    bool found = false;
+    for (uint32_t i = 0; i < keyspace->count && !found; i++) {
+        found = kv_has_flushed(keyspace->partitions[i]);
+    }
+    return found;
+}
+
 /* Continues the background reading of all keys, one partition after the other, as fast as the rate
  * limit allows.  No partition is read twice while another waits. */
 static void read_on(struct verify *verify)
@@ -367,8 +380,10 @@ void verify_step(struct verify *verify)
     if (now_ms >= verify->next_ms) {
         verify->next_ms = grid_next(now_ms, TICK_MS);
         tell_restored(verify);
-        read_on(verify);
-        look_around(verify);
+        if (!is_sweeping(verify)) {
+            read_on(verify);
+            look_around(verify);
+        }
     }
 }
 

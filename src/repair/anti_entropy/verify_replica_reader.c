@@ -14,6 +14,7 @@
 #include "partition/shard.h"
 #include "replication/consensus.h"
 #include "storage/kv/kv_digest.h"
+#include "storage/kv/kv_flush.h"
 #include "storage/snapshot/snapshot_block.h"
 
 enum {
@@ -326,6 +327,7 @@ void reader_recompute_digest(struct reader *reader, uint32_t group, uint32_t lea
     struct repair_node node = repair_child(REPAIR_ROOT, leaf);
     uint64_t from = node.path;
     uint64_t sum = 0;
+    kv_sweep_all(kv);
     bool has_more = kv_range(kv, &from, repair_node_last(node), UINT32_MAX, sum_entry, &sum);
     ASSERT(!has_more);
     kv_digest_settle(kv, leaf, sum);
@@ -490,6 +492,10 @@ static bool reading_step(struct reader *reader, struct reading *reading)
         return true;
     }
     if (!is_here || reading->state == READING_HOLDS) {
+        return false;
+    }
+    if (!kv_sweep(reader->shard->keyspace.partitions[reading->look.group], &reader->left)) {
+        /* The digests still include flushed entries, of which each replica has other ones left. */
         return false;
     }
     if (reading->look.mode == VERIFY_HOLD) {

@@ -220,9 +220,6 @@ struct dispatch {
     /* An owned list of the replies that wait for a file operation to finish
      * (admin_config_files.c). */
     struct file_answer *file_answers;
-    /* An owned list of the FLUSHDB commands that are counting keys or running in steps
-     * (flush.c). */
-    struct flushing *flushings;
     /* The owned state of the pops with redelivery (pop_delivery_tracking.h), or NULL before the
      * first such pop. */
     struct deliveries *deliveries;

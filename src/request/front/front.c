@@ -30,7 +30,6 @@ void front_deinit(struct dispatch *dispatch)
     arena_free(&dispatch->front->names);
     mem_free(dispatch->front->reads);
     mem_free(dispatch->strayed_scripts);
-    flush_free(dispatch);
     catalog_free(dispatch);
     runs_free(dispatch->front);
     rate_limits_deinit(&dispatch->front->rates);

@@ -12,8 +12,8 @@
  *                            pub/sub, a login's or a subscription's delay
  *
  * Some requests are barriers: no later request starts before they are answered.  These are a
- * blocking command, a FLUSHDB in steps, an EXEC that changes the connection, and a script that may
- * use other groups.  The code that detects a barrier calls conn_await_answers.  In a cluster,
+ * blocking command, an EXEC that changes the connection, and a script that may use other
+ * groups.  The code that detects a barrier calls conn_await_answers.  In a cluster,
  * SUBSCRIBE, MONITOR and CLIENT TRACKING are barriers too, which the gate checks itself
  * (conn_order.subscribing).  Only further commands that subscribe or unsubscribe may pass a
  * SUBSCRIBE.

@@ -80,7 +80,6 @@ void route_resume_blocked(struct dispatch *dispatch)
 
 void route_resume(struct dispatch *dispatch)
 {
-    flush_resume(dispatch);
     if (dispatch->txns != NULL) {
         txns_step(dispatch->txns);
         for (struct request *direct = NULL; (direct = txns_next_direct(dispatch->txns)) != NULL;) {
@@ -93,5 +92,5 @@ void route_resume(struct dispatch *dispatch)
 
 bool route_has_work(const struct dispatch *dispatch)
 {
-    return backpressure_ended(dispatch) != 0 || flush_has_work(dispatch);
+    return backpressure_ended(dispatch) != 0;
 }

@@ -47,12 +47,9 @@ void route_fetch_remote(const struct dispatch *dispatch, const struct remote_key
 
 /* ── flush.c ─────────────────────────────────────────────────────────────────────────────────── */
 
-/* Runs FLUSHALL or FLUSHDB.  An atomic flush covers all Raft groups at one point in time, but
+/* Runs FLUSHALL or FLUSHDB.  A flush covers all Raft groups at one point in time, but
  * before cluster version 0.3 only each group by itself. */
 void flush_run(struct dispatch *dispatch, struct request *request);
-bool flush_has_work(const struct dispatch *dispatch);
-void flush_resume(struct dispatch *dispatch);
-void flush_free(struct dispatch *dispatch);
 
 /* ── route.c ─────────────────────────────────────────────────────────────────────────────────── */
 

@@ -47,6 +47,7 @@
 #include "services/table.h"
 #include "storage/kv/kv_checksum.h"
 #include "storage/kv/kv_entry.h"
+#include "storage/kv/kv_flush.h"
 #include "types/generic/value_dispatch.h"
 
 enum { ARGC_BEGIN = 2, ARGC_GROUP = 3, ARGC_GO_ON = 4, ARGC_TWICE = 5 };
@@ -209,9 +210,9 @@ static bool put_piece(struct readout_part *part, struct buffer *out, uint32_t *k
         if (put_part(part->view, out)) {
             continue;
         }
-        if (UNLIKELY(!kv_view_is_ready(part->view))) {
-            /* Values that are only on disk are still being read.  The chunk of RDB data may be
-             * empty, and the client then asks for the next one. */
+        if (UNLIKELY(!kv_view_sweep(part->view) || !kv_view_is_ready(part->view))) {
+            /* Flushed keys are still being swept, or values read from disk.  The chunk of RDB data
+             * may be empty, and the client then asks for the next one. */
             break;
         }
         const struct kv_entry *entry = kv_view_next(part->view);

@@ -7,6 +7,7 @@
 #include "base/database_prefix.h"
 #include "base/mem.h"
 #include "storage/kv/key_access_count_batch.h"
+#include "storage/kv/kv_flush.h"
 #include "storage/kv/recent_key_removals.h"
 
 void keyspace_init(struct keyspace *keyspace, uint32_t count, uint64_t hash_seed)
@@ -124,6 +125,11 @@ struct kv_stats keyspace_stats(const struct keyspace *keyspace)
     struct kv_stats sum = { 0 };
     for (uint32_t i = 0; i < keyspace->count; i++) {
         const struct kv_stats *one = kv_stats(keyspace->partitions[i]);
+        struct kv_stats live;
+        if (UNLIKELY(kv_has_flushed(keyspace->partitions[i]))) {
+            live = kv_live_stats(keyspace->partitions[i]);
+            one = &live;
+        }
         struct kv_database hidden = kv_database(keyspace->partitions[i], DATABASE_CATALOG);
         sum.keys += one->keys - hidden.keys;
         sum.volatile_keys += one->volatile_keys - hidden.volatile_keys;

@@ -66,8 +66,7 @@ void kv_spoil(struct kv *kv, uint64_t hash)
 {
     kv_report_range(kv, CHANGE_REPLACED, CHANGE_ALL_DATABASES, hash, hash);
     struct kv_walk walk;
-    kv_walk_begin(&walk, &kv->table, hash);
-    uint32_t count = kv_walk_range(&walk, hash, hash);
+    uint32_t count = kv_live_range(&walk, kv, hash, hash);
     for (uint32_t i = 0; i < count; i++) {
         kv_entry_spoil(walk.items[i].entry);
     }

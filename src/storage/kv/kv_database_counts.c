@@ -10,6 +10,7 @@
 
 #include "base/assert.h"
 #include "base/database_prefix.h"
+#include "base/large_value_thresholds.h"
 #include "base/mem.h"
 
 enum { CLEAR_STEP = 256 };
@@ -41,6 +42,24 @@ void kv_database_count(struct kv *kv, struct slice key, uint64_t expire_ms, int 
     if (UNLIKELY(database_is_standby(key))) {
         kv->standby_keys = (uint8_t)(kv->standby_keys + add);
         memcpy(kv->standby_key, key.data, STANDBY_KEY_BYTES);
+    }
+}
+
+static void counts_subtract(struct kv_database *counts, struct kv_database less)
+{
+    kv_database_add(counts,
+                    (struct kv_database){ -less.keys, -less.volatile_keys, -less.expire_ms_sum });
+}
+
+void kv_database_uncount(struct kv *kv, uint32_t database)
+{
+    struct kv_database own = kv_database(kv, database);
+    kv->stats.keys -= own.keys;
+    kv->stats.volatile_keys -= own.volatile_keys;
+    kv->stats.expire_ms_sum -= own.expire_ms_sum;
+    if (database != 0) {
+        counts_subtract(database_counts_at(&kv->databases->each, database), own);
+        counts_subtract(&kv->databases->all, own);
     }
 }
 
@@ -171,6 +190,10 @@ void kv_clear_database(struct kv *kv, uint32_t database, uint32_t part, uint32_t
     uint64_t position = bits == 0 ? 0 : (uint64_t)part << (64 - bits);
     kv_report_range(kv, CHANGE_FLUSHED, database, position, position | UINT64_MAX >> bits);
     kv_unsettled_flush(kv, database);
+    if (bits == 0 && keys > thresholds.flush_keys) {
+        kv_flush_begin(kv, database);
+        return;
+    }
     bool is_inside = keys > 0;
     while (is_inside) {
         uint32_t count =

@@ -93,21 +93,28 @@ static void list_free(struct kv *kv)
     kv->secondaries = NULL;
 }
 
-/* Gives up the database's table, and the list with the last one. */
-static void table_drop(struct kv *kv, uint32_t database)
+/* Takes the database's table out of the list, which is freed with the last one. */
+static struct kv_table *table_take(struct kv *kv, uint32_t database)
 {
     struct kv_secondaries *all = kv->secondaries;
     uint32_t at = index_of(all, database);
     ASSERT(at < all->count && all->items[at].database == database);
-    if (all->items[at].table->depth == 0) {
-        kv_table_destroy(kv, all->items[at].table);
-    } else {
-        kv_table_detach(kv, all->items[at].table);
-    }
+    struct kv_table *table = all->items[at].table;
     all->count -= 1;
     memmove(&all->items[at], &all->items[at + 1], (all->count - at) * sizeof(*all->items));
     if (all->count == 0) {
         list_free(kv);
+    }
+    return table;
+}
+
+static void table_drop(struct kv *kv, uint32_t database)
+{
+    struct kv_table *table = table_take(kv, database);
+    if (table->depth == 0) {
+        kv_table_destroy(kv, table);
+    } else {
+        kv_table_detach(kv, table);
     }
 }
 
@@ -158,14 +165,13 @@ static void main_demote(struct kv *kv, uint64_t keys)
     }
 }
 
-/* Reconsiders which database is the main one, after a key of `changed` has come or gone. */
-static void main_review(struct kv *kv, uint32_t changed)
+void kv_main_database_review(struct kv *kv, uint32_t changed)
 {
     uint64_t keys = kv->stats.keys - kv_database(kv, DATABASE_CATALOG).keys;
     if (kv->secondaries != NULL && kv->main_database != NO_DATABASE) {
         main_demote(kv, keys);
     }
-    if (kv->main_database != NO_DATABASE) {
+    if (kv->main_database != NO_DATABASE || kv->table.has_flushed) {
         return;
     }
     const struct kv_secondaries *all = kv->secondaries;
@@ -206,7 +212,8 @@ void kv_database_tables_add(struct kv *kv, struct kv_entry *entry, uint64_t hash
     if (database == DATABASE_CATALOG || kv_is_overlay(kv)) {
         return;
     }
-    if (kv->secondaries == NULL && kv_database(kv, kv->main_database).keys == 0) {
+    if (kv->secondaries == NULL && !kv->table.has_flushed &&
+        kv_database(kv, kv->main_database).keys == 0) {
         kv->main_database = (uint16_t)database;
         return;
     }
@@ -217,7 +224,7 @@ void kv_database_tables_add(struct kv *kv, struct kv_entry *entry, uint64_t hash
     if (table != NULL) {
         kv_table_insert(table, hash, entry);
     }
-    main_review(kv, database);
+    kv_main_database_review(kv, database);
 }
 
 void kv_database_tables_remove(struct kv *kv, const struct kv_entry *entry, uint64_t hash)
@@ -233,7 +240,20 @@ void kv_database_tables_remove(struct kv *kv, const struct kv_entry *entry, uint
             table_drop(kv, database);
         }
     }
-    main_review(kv, database);
+    kv_main_database_review(kv, database);
+}
+
+struct kv_table *kv_database_table_take(struct kv *kv, uint32_t database)
+{
+    if (database != kv->main_database) {
+        return table_take(kv, database);
+    }
+    if (table_find(kv, database) != NULL) {
+        kv->secondaries->filling = NULL;
+        table_drop(kv, database);
+    }
+    kv->main_database = NO_DATABASE;
+    return NULL;
 }
 
 void kv_database_tables_clear(struct kv *kv)

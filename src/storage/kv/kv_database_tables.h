@@ -13,6 +13,9 @@
  * nothing pauses, and the table is complete before the share falls to a sixth.  The next database
  * to have more than half of the keys becomes the main one, and gives up its table.
  *
+ * A flush takes a database's table away, and no database becomes the main one until the flushed
+ * entries are swept (kv_flush.h).
+ *
  * Which database is the main one depends on a replica's history, so no result may depend on it.
  * The tables are neither logged nor saved.
  */
@@ -27,6 +30,11 @@ const struct kv_table *kv_database_table(const struct kv *kv, uint32_t database)
  * entry must not have been freed yet. */
 void kv_database_tables_add(struct kv *kv, struct kv_entry *entry, uint64_t hash);
 void kv_database_tables_remove(struct kv *kv, const struct kv_entry *entry, uint64_t hash);
+/* Leaves the database without a table, and ends its being the main one.  Returns the table that it
+ * had, which the caller then owns, or NULL if it was the main database. */
+struct kv_table *kv_database_table_take(struct kv *kv, uint32_t database);
+/* Reconsiders which database is the main one, after keys of `changed` have come or gone. */
+void kv_main_database_review(struct kv *kv, uint32_t changed);
 /* Gives up all secondary tables.  kv_reclaim frees them. */
 void kv_database_tables_clear(struct kv *kv);
 

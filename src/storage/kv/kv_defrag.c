@@ -147,6 +147,11 @@ static bool visit_some(struct kv *kv, struct kv_pass *pass, struct mover *mover)
 
 bool kv_defrag(struct kv *kv, struct mover *mover)
 {
+    if (kv->table.has_flushed) {
+        /* A later pass finds the gaps that the sweep is going to leave. */
+        kv_defrag_end(kv);
+        return true;
+    }
     if (kv->pass == NULL) {
         kv->pass = mem_zalloc(sizeof(*kv->pass));
         kv->pass->forwards = tree_forwards_make(

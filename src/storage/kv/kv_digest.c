@@ -171,7 +171,9 @@ bool kv_range(const struct kv *kv, uint64_t *from, uint64_t last, uint32_t budge
             break;
         }
         hash = item->hash;
-        fn(context, hash, item->entry);
+        if (kv_is_live(kv, item->entry, hash)) {
+            fn(context, hash, item->entry);
+        }
         kv_walk_advance(&walk);
         seen++;
     }
@@ -243,7 +245,8 @@ bool kv_range_unordered(const struct kv *kv, uint64_t *from, uint64_t last, uint
                 prefetch_line((const char *)kv_slot_entry(pick.slots[fetched]) + CACHE_LINE_BYTES);
             }
             uint64_t hash = kv_slot_hash(&kv->table, segment, pick.slots[i]);
-            if (hash >= *from && hash <= end) {
+            if (hash >= *from && hash <= end &&
+                kv_is_live(kv, kv_slot_entry(pick.slots[i]), hash)) {
                 fn(context, hash, kv_slot_entry(pick.slots[i]));
             }
         }

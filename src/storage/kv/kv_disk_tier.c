@@ -34,7 +34,7 @@ void kv_tier_begin(struct kv *kv)
 {
     ASSERT(kv->tier == NULL && !kv_is_overlay(kv));
     kv->tier = mem_zalloc(sizeof(*kv->tier));
-    kv->tier->stats.is_counted = kv->stats.keys == 0;
+    kv->tier->stats.is_counted = kv->table.count == 0;
 }
 
 void kv_tier_reclaim(struct kv *kv)
@@ -118,10 +118,15 @@ static void count_found(void *context, uint64_t hash, const struct kv_entry *ent
     count(context, entry, TIER_BACK);
 }
 
+/* Flushed entries are swept first, because no walk shows them, and their removal is deducted. */
 void kv_tier_count(struct kv *kv, uint32_t budget)
 {
     struct kv_tier *tier = kv->tier;
     ASSERT(!tier->stats.is_counted);
+    if (kv->table.has_flushed) {
+        (void)kv_sweep(kv, &budget);
+        return;
+    }
     tier->stats.is_counted =
         !kv_range_unordered(kv, &tier->counted_below, UINT64_MAX, budget, count_found, tier);
 }
@@ -132,7 +137,7 @@ void kv_tier_verify(const struct kv *kv)
     struct kv_tier tier = { .saved_below = kv->tier->saved_below,
                             .saving_below = kv->tier->saving_below };
     (void)kv_range(kv, &(uint64_t){ 0 }, UINT64_MAX, UINT32_MAX, count_found, &tier);
-    ASSERT(!kept->is_counted ||
+    ASSERT(!kept->is_counted || kv->table.has_flushed ||
            memcmp(kept, &tier.stats, offsetof(struct kv_tier_stats, is_counted)) == 0);
 }
 
@@ -197,8 +202,7 @@ static void picked_begin(struct picked *picked, const struct kv *kv,
 static void pick_hash(struct picked *picked, uint64_t hash)
 {
     struct kv_walk walk;
-    kv_walk_begin(&walk, &picked->kv->table, hash);
-    for (uint32_t i = 0, count = kv_walk_range(&walk, hash, hash); i < count; i++) {
+    for (uint32_t i = 0, count = kv_live_range(&walk, picked->kv, hash, hash); i < count; i++) {
         pick(picked, hash, walk.items[i].entry);
     }
     kv_walk_end(&walk);
@@ -360,7 +364,7 @@ const struct kv_entry *kv_tier_load(struct kv *kv, const struct kv_entry *stub, 
 
 bool kv_wants_load(struct kv *kv, struct slice key, uint64_t hash)
 {
-    struct kv_place place = kv_table_find(&kv->table, key, hash);
+    struct kv_place place = kv_live_place(kv, key, hash);
     if (place.bucket == NULL || kv->tier == NULL) {
         return false;
     }
@@ -374,7 +378,7 @@ bool kv_wants_load(struct kv *kv, struct slice key, uint64_t hash)
 
 bool kv_is_cold(const struct kv *kv, struct slice key, uint64_t hash)
 {
-    struct kv_place place = kv_table_find(&kv->table, key, hash);
+    struct kv_place place = kv_live_place(kv, key, hash);
     return place.bucket != NULL && kv_entry_is_stub(kv_place_entry(place));
 }
 

@@ -45,8 +45,7 @@ void kv_note_reported_uses(struct kv *kv, uint64_t hash, uint32_t count, bool is
                            uint64_t now_ms)
 {
     struct kv_walk walk;
-    kv_walk_begin(&walk, &kv->table, hash);
-    for (uint32_t i = 0, found = kv_walk_range(&walk, hash, hash); i < found; i++) {
+    for (uint32_t i = 0, found = kv_live_range(&walk, kv, hash, hash); i < found; i++) {
         const struct kv_entry *entry = walk.items[i].entry;
         /* A corrupt entry is skipped here.  The next command that reads the key will detect it. */
         if (kv_entry_flaw(entry) == 0) {

@@ -91,8 +91,7 @@ static void wheel_add(struct kv *kv, uint32_t hash, uint64_t time_ms, bool is_re
 static uint32_t candidates(struct kv_walk *walk, const struct kv *kv, uint32_t hash)
 {
     uint64_t low = (uint64_t)hash << 32;
-    kv_walk_begin(walk, &kv->table, low);
-    return kv_walk_range(walk, low, low | UINT32_MAX);
+    return kv_live_range(walk, kv, low, low | UINT32_MAX);
 }
 
 /* Whether the key has an item in the new wheel already. */

@@ -60,8 +60,7 @@ uint64_t kv_fields_due(const struct kv *kv, uint64_t hash, uint64_t now_ms)
         return 0;
     }
     struct kv_walk walk;
-    kv_walk_begin(&walk, &kv->table, hash);
-    uint32_t count = kv_walk_range(&walk, hash, hash);
+    uint32_t count = kv_live_range(&walk, kv, hash, hash);
     uint64_t due = 0;
     for (uint32_t i = 0; i < count; i++) {
         const struct items_large *fields = expiring(walk.items[i].entry);
@@ -105,8 +104,7 @@ uint32_t kv_expire_fields(struct kv *kv, uint64_t hash, uint64_t time_ms, uint64
     }
     uint64_t broken = seals_broken;
     struct kv_walk walk;
-    kv_walk_begin(&walk, &kv->table, hash);
-    uint32_t count = kv_walk_range(&walk, hash, hash);
+    uint32_t count = kv_live_range(&walk, kv, hash, hash);
     uint32_t removed = 0;
     for (uint32_t i = 0; i < count; i++) {
         const struct kv_entry *entry = walk.items[i].entry;

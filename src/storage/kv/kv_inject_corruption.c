@@ -34,7 +34,7 @@ static struct slice loose_bytes(const struct kv_entry *entry, struct kv_scratch 
 
 bool kv_corrupt(struct kv *kv, struct slice key, uint64_t hash, enum kv_harm harm)
 {
-    struct kv_place place = kv_table_find(&kv->table, key, hash);
+    struct kv_place place = kv_live_place(kv, key, hash);
     if (place.bucket == NULL) {
         return false;
     }

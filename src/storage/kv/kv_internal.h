@@ -9,6 +9,7 @@
  *   kv_idle_time.c         for how long they were not used
  *   kv_database_counts.c   what belongs to which database
  *   kv_database_tables.c   where the keys of one database are
+ *   kv_flush.c             entries of a flushed database that are still in the table
  *   kv_digest.c            digests of ranges, for comparing replicas
  *   kv_checksum.c          entries whose memory has changed
  *   kv_view.c              views: what they keep, how they walk
@@ -29,6 +30,7 @@
 #include "storage/kv/change_listeners.h"
 #include "storage/kv/kv_digest.h"
 #include "storage/kv/kv_disk_tier.h"
+#include "storage/kv/kv_flush.h"
 #include "storage/kv/kv_walk.h"
 #include "storage/kv/kv_wheel.h"
 #include "storage/values/list_diff_hunks.h"
@@ -61,6 +63,8 @@ struct kv_databases {
     struct database_counts each;
     /* The number of keys of each type that Redis keeps in a module, in all databases. */
     uint64_t module_keys[KV_TYPES];
+    /* The owned state of kv_flush.c, while the primary table's `has_flushed` is set. */
+    struct kv_flushes *flushes;
 };
 
 struct kv {
@@ -143,6 +147,8 @@ void kv_table_destroy(struct kv *kv, struct kv_table *table);
 void kv_put_plan(struct kv *kv, struct kv_entry_plan *plan, uint64_t hash);
 /* Removes an entry that kv_table_find found.  CHANGE_FLUSHED: that has been reported. */
 void kv_remove_place(struct kv *kv, struct kv_place place, uint64_t hash, enum change_kind why);
+/* Removes an entry that was flushed when kv->changes became `flushed_at`. */
+void kv_remove_flushed(struct kv *kv, struct kv_place place, uint64_t hash, uint64_t flushed_at);
 /* kv_clear without its report, and the records of pops stay. */
 void kv_remove_all(struct kv *kv);
 
@@ -175,6 +181,39 @@ struct kv_entry *kv_tier_read(struct kv *kv, struct kv_file *file, const struct 
 COLD const struct kv_entry *kv_tier_load(struct kv *kv, const struct kv_entry *stub, uint64_t hash,
                                          const struct kv_cursor *cursor);
 
+/* ── kv_flush.c ──────────────────────────────────────────────────────────────────────────────── */
+
+/* Makes flushed entries of all keys of the database, which is not the only one with keys. */
+void kv_flush_begin(struct kv *kv, uint32_t database);
+/* Ends all sweeps, because the primary table is given up with the flushed entries in it. */
+void kv_flushes_forget(struct kv *kv);
+/* Returns true if entries remain that were flushed while kv->changes was at most `changes`. */
+bool kv_is_sweeping(const struct kv *kv, uint64_t changes);
+/* Works like kv_sweep, but only until kv_is_sweeping is false. */
+bool kv_sweep_until(struct kv *kv, uint64_t changes, uint32_t *budget);
+/* Removes the flushed entry in this place of the primary table. */
+void kv_sweep_place(struct kv *kv, struct kv_place place, uint64_t hash);
+/* Judges an entry of the primary table, whose `has_flushed` has to be set. */
+COLD bool kv_entry_is_flushed(const struct kv *kv, const struct kv_entry *entry, uint64_t hash);
+
+static inline bool kv_is_live(const struct kv *kv, const struct kv_entry *entry, uint64_t hash)
+{
+    return LIKELY(!kv->table.has_flushed) || !kv_entry_is_flushed(kv, entry, hash);
+}
+
+/* Finds the key in the primary table, unless its entry is flushed. */
+static ALWAYS_INLINE struct kv_place kv_live_place(const struct kv *kv, struct slice key,
+                                                   uint64_t hash)
+{
+    struct kv_place place = kv_table_find(&kv->table, key, hash);
+    return place.bucket == NULL || kv_is_live(kv, kv_place_entry(place), hash)
+               ? place
+               : (struct kv_place){ NULL, 0 };
+}
+
+/* Begins a walk of the primary table, and calls kv_walk_range.  It leaves out flushed entries. */
+uint32_t kv_live_range(struct kv_walk *walk, const struct kv *kv, uint64_t low, uint64_t high);
+
 /* ── kv_unacked_pops.c ───────────────────────────────────────────────────────────────────────── */
 
 /* The record of a pop comes or goes. */
@@ -203,6 +242,8 @@ void kv_database_count(struct kv *kv, struct slice key, uint64_t expire_ms, int 
 /* The same for the import record, which is also added when it is changed in place. */
 void kv_import_count(struct kv *kv, const struct kv_entry *entry, int add);
 const struct kv_entry *kv_import_entry(const struct kv *kv);
+/* Takes all keys of the database out of its own counts and the partition's. */
+void kv_database_uncount(struct kv *kv, uint32_t database);
 /* All entries were taken away. */
 void kv_databases_clear(struct kv *kv);
 
@@ -212,6 +253,12 @@ void kv_databases_clear(struct kv *kv);
  * a view has taken `old` over: then it must be neither changed nor freed. */
 [[nodiscard]] bool kv_views_keep(struct kv *kv, struct slice key, uint64_t hash,
                                  struct kv_entry *old);
+/* The same before an entry is swept that was flushed when kv->changes became `flushed_at`.  Only
+ * the views that began earlier show it. */
+[[nodiscard]] bool kv_views_keep_flushed(struct kv *kv, uint64_t hash, struct kv_entry *entry,
+                                         uint64_t flushed_at);
+/* Sweeps the entries that some view must not show. */
+void kv_views_sweep(struct kv *kv);
 /* Each view that has yet to show this saved entry could read it from its file. */
 bool kv_views_can_read(const struct kv *kv, const struct kv_entry *entry, uint64_t hash);
 /* All views that read the live table go on with `table`, which has taken over its contents;

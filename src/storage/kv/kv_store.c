@@ -119,7 +119,7 @@ void kv_reserve(struct kv *kv, uint64_t keys)
 
 const struct kv_entry *kv_peek_head(const struct kv *kv, struct slice key, uint64_t hash)
 {
-    struct kv_place place = kv_table_find(&kv->table, key, hash);
+    struct kv_place place = kv_live_place(kv, key, hash);
     return place.bucket == NULL ? NULL : kv_place_entry(place);
 }
 
@@ -140,7 +140,7 @@ const struct kv_entry *kv_peek(const struct kv *kv, struct slice key, uint64_t h
 static ALWAYS_INLINE const struct kv_entry *find(const struct kv *kv, struct slice key,
                                                  uint64_t hash, uint64_t now_ms)
 {
-    struct kv_place place = kv_table_find(&kv->table, key, hash);
+    struct kv_place place = kv_live_place(kv, key, hash);
     if (place.bucket == NULL || !kv_entry_check(kv_place_entry(place))) {
         return NULL;
     }
@@ -204,6 +204,10 @@ void kv_put_plan(struct kv *kv, struct kv_entry_plan *plan, uint64_t hash)
 {
     kv->changes += 1;
     struct kv_place place = kv_table_find(&kv->table, plan->key, hash);
+    if (place.bucket != NULL && !kv_is_live(kv, kv_place_entry(place), hash)) {
+        kv_sweep_place(kv, place, hash);
+        place.bucket = NULL;
+    }
     if (UNLIKELY(kv->report_to != NULL)) {
         kv_report_put(kv, place.bucket != NULL ? kv_place_entry(place) : NULL, plan, hash);
     }
@@ -284,7 +288,7 @@ static void kv_replace(struct kv *kv, struct kv_place place, const struct kv_ent
 bool kv_set_expiry(struct kv *kv, struct slice key, uint64_t hash, uint64_t expire_ms,
                    uint64_t version)
 {
-    struct kv_place place = kv_table_find(&kv->table, key, hash);
+    struct kv_place place = kv_live_place(kv, key, hash);
     if (place.bucket == NULL || loaded(kv, kv_place_entry(place), hash) == NULL) {
         return false;
     }
@@ -327,7 +331,7 @@ static uint64_t clamp_expiry(uint64_t expire_ms)
 
 static bool remove_key(struct kv *kv, struct slice key, uint64_t hash, enum change_kind why)
 {
-    struct kv_place place = kv_table_find(&kv->table, key, hash);
+    struct kv_place place = kv_live_place(kv, key, hash);
     if (place.bucket == NULL) {
         return false;
     }
@@ -374,6 +378,25 @@ void kv_remove_place(struct kv *kv, struct kv_place place, uint64_t hash, enum c
     }
 }
 
+/* The flush has taken the key out of the counts, so it is put back for stats_drop. */
+void kv_remove_flushed(struct kv *kv, struct kv_place place, uint64_t hash, uint64_t flushed_at)
+{
+    struct kv_entry *entry = kv_place_entry(place);
+    kv->changes += 1;
+    kv->stats.keys += 1;
+    kv->stats.volatile_keys += kv_entry_expiry(entry) != KV_NO_EXPIRY;
+    kv->stats.expire_ms_sum += kv_entry_expiry(entry);
+    kv_database_count(kv, kv_entry_key_slice(entry), kv_entry_expiry(entry), 1);
+    stats_drop(kv, entry);
+    kv_digest_add(kv, hash, -kv_entry_digest(entry, hash));
+    kv_count_tier(kv, entry, hash, TIER_GONE);
+    bool is_taken = kv_views_keep_flushed(kv, hash, entry, flushed_at);
+    kv_table_remove(&kv->table, place, hash);
+    if (!is_taken) {
+        kv_entry_free(entry);
+    }
+}
+
 void kv_clear(struct kv *kv)
 {
     kv_report_range(kv, CHANGE_FLUSHED, CHANGE_ALL_DATABASES, 0, UINT64_MAX);
@@ -417,6 +440,8 @@ void kv_remove_all(struct kv *kv)
 
 static void table_give_up(struct kv *kv)
 {
+    kv_views_sweep(kv);
+    kv_flushes_forget(kv);
     kv->changes += 1;
     kv_free(kv->unsettled);
     kv->unsettled = NULL;
@@ -482,26 +507,26 @@ bool kv_reclaim(struct kv *kv, uint32_t budget)
             kv_table_destroy(kv, table);
         }
     }
+    bool is_swept = kv_sweep(kv, &(uint32_t){ budget });
     if (UNLIKELY(kv->tier != NULL)) {
         kv_tier_reclaim(kv);
     }
     bool has_items = kv_expiry_reclaim(kv, budget);
     bool has_stale = stale_sweep_any(&kv->heap, budget);
     bool has_trash = tree_reclaim(&kv->heap, budget);
-    return has_items || has_stale || has_trash || kv->detached != NULL;
+    return has_items || has_stale || has_trash || kv->detached != NULL || !is_swept;
 }
 
 bool kv_has_trash(const struct kv *kv)
 {
-    return kv->detached != NULL || tree_heap_has_trash(&kv->heap);
+    return kv->detached != NULL || kv->table.has_flushed || tree_heap_has_trash(&kv->heap);
 }
 
 /* Removes what has this hash and had expired at this time. */
 static uint32_t drop_hash(struct kv *kv, uint64_t hash, bool only_expired, uint64_t time_ms)
 {
     struct kv_walk walk;
-    kv_walk_begin(&walk, &kv->table, hash);
-    uint32_t count = kv_walk_range(&walk, hash, hash);
+    uint32_t count = kv_live_range(&walk, kv, hash, hash);
     uint32_t dropped = 0;
     for (uint32_t i = 0; i < count; i++) {
         const struct kv_entry *entry = walk.items[i].entry;
@@ -577,10 +602,21 @@ static uint32_t scan(const struct kv_table *table, const uint32_t *database, uin
 uint32_t kv_scan(const struct kv *kv, uint64_t *position, uint32_t count,
                  const struct kv_entry **out, uint32_t out_max)
 {
-    return scan(&kv->table, /* database= */ NULL, position, count, out, out_max);
+    uint32_t found = scan(&kv->table, /* database= */ NULL, position, count, out, out_max);
+    if (LIKELY(!kv->table.has_flushed)) {
+        return found;
+    }
+    uint32_t live = 0;
+    for (uint32_t i = 0; i < found; i++) {
+        if (kv_is_live(kv, out[i], kv_hash_of(&kv->table, out[i]))) {
+            out[live++] = out[i];
+        }
+    }
+    return live;
 }
 
-/* The choice goes by the counts, and not by which tables exist, because replicas differ in that. */
+/* The choice goes by the counts, and not by which tables exist, because replicas differ in that.
+ * Only beside flushed entries does the size of a batch depend on the replica. */
 uint32_t kv_scan_database(const struct kv *kv, uint32_t database, uint64_t *position,
                           uint32_t count, const struct kv_entry **out, uint32_t out_max)
 {
@@ -588,6 +624,9 @@ uint32_t kv_scan_database(const struct kv *kv, uint32_t database, uint64_t *posi
     if (keys == 0) {
         *position = 0;
         return 0;
+    }
+    if (UNLIKELY(kv->table.has_flushed)) {
+        return scan(kv_database_table(kv, database), &database, position, count, out, out_max);
     }
     return keys * SPARSE_SHARE < kv->stats.keys
                ? scan(kv_database_table(kv, database), &database, position, count, out, out_max)
@@ -597,6 +636,9 @@ uint32_t kv_scan_database(const struct kv *kv, uint32_t database, uint64_t *posi
 const struct kv_entry *kv_successor(const struct kv *kv, uint64_t hash, uint32_t database,
                                     uint64_t now_ms)
 {
+    if (kv_database(kv, database).keys == 0) {
+        return NULL;
+    }
     const struct kv_table *table = kv_database_table(kv, database);
     struct kv_walk walk;
     kv_walk_begin(&walk, table, hash);

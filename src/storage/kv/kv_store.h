@@ -181,9 +181,9 @@ uint32_t kv_delete_hash(struct kv *kv, uint64_t hash);
  * kv_reclaim (nothing pauses). */
 void kv_clear(struct kv *kv);
 /* Removes the keys of one database whose hash begins with the `bits` bits `part`; when the kv holds
- * no other database, all keys at once.  It finds them with kv_scan_database. */
+ * no other database, all keys at once.  A whole large database is only hidden (kv_flush.h). */
 void kv_clear_database(struct kv *kv, uint32_t database, uint32_t part, uint32_t bits);
-/* Frees up to `budget` entries left behind by kv_clear and by ended views, and as many nodes of
+/* Frees up to `budget` entries left behind by flushes and by ended views, and as many nodes of
  * large collections that are gone; true while more is left.  To be called now and then: nothing
  * else frees them. */
 bool kv_reclaim(struct kv *kv, uint32_t budget);
@@ -282,7 +282,8 @@ size_t kv_entry_data_bytes(const struct kv_entry *entry);
  * hash >= *position to out[] (out_max of them at most, out_max >= KV_SCAN_SLACK + count) in hash
  * order and moves *position on; entries of equal position always come together.  Returns how many;
  * *position is 0 when the walk is complete.  Expired entries are returned: the caller looks at the
- * expiry.  Positions use only the top KV_POSITION_BITS bits of the hash (the rest are 0). */
+ * expiry.  Positions use only the top KV_POSITION_BITS bits of the hash (the rest are 0).
+ * Beside flushed entries (kv_flush.h) a batch may be short, or even empty, before the end. */
 enum { KV_POSITION_BITS = 40, KV_SCAN_SLACK = 512 };
 uint32_t kv_scan(const struct kv *kv, uint64_t *position, uint32_t count,
                  const struct kv_entry **out, uint32_t out_max);

@@ -61,7 +61,7 @@ bool kv_overwrite(struct kv *kv, struct slice key, uint64_t hash, size_t offset,
                   uint64_t version)
 {
     ASSERT(version <= KV_U48_MAX);
-    struct kv_place place = kv_table_find(&kv->table, key, hash);
+    struct kv_place place = kv_live_place(kv, key, hash);
     if (place.bucket == NULL || !kv_entry_has_room(kv_place_entry(place), offset + part.size)) {
         return false;
     }

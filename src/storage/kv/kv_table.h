@@ -70,6 +70,7 @@ struct kv_table {
     uint8_t depth;
     bool is_reused : 1;    /* it is filled and emptied all the time, and keeps a few buckets */
     bool is_secondary : 1; /* its entries belong to another table (kv_database_tables.h) */
+    bool has_flushed : 1;  /* some of its entries wait to be swept (kv_flush.h) */
     uint16_t refs;         /* kv_store.c: views that still read a detached table */
     uint32_t drain_place;  /* kv_table_drain: directory places left */
     uint32_t drain_bucket; /* ... and where it stands in the segment before */

@@ -16,6 +16,9 @@
  * before.  A view may hold that file too, so that they can leave memory.  A stub's version tells
  * its file.
  *
+ * Entries that were flushed before the view began (kv_flush.h) are swept before it shows any.
+ * Those that are flushed later stay visible to it, and are kept when they are swept.
+ *
  * At its end a view must have shown what the sums of digests (kv_digest.h) say was written.  If
  * not, that counts as a broken seal: so a snapshot fails rather than lack a key.
  */
@@ -28,6 +31,7 @@
 
 enum { TRIM_INTERVAL = 64 };                        /* entries between two rounds of giving back */
 enum { READ_NODES_MAX = 4 * COLD_VALUE_ITEMS_MAX }; /* of a value that was read for a view */
+enum { SWEEP_BATCH = 2048 };                        /* entries that kv_view_sweep looks at */
 
 struct view_file {
     /* The view has a reference to it; NULL: there is none. */
@@ -51,6 +55,7 @@ struct kv_view {
     bool is_done;          /* passed everything */
     bool is_seated;        /* the walks below stand right behind (hash, at) ... */
     uint64_t changes;      /* ... as long as kv->changes is still this */
+    uint64_t begun;        /* kv->changes at the beginning */
     struct kv_walk base_walk;
     struct kv_walk kept_walk;
     struct kv_entry *part; /* owned: a copy of the collection that is read in parts, or NULL */
@@ -108,6 +113,7 @@ struct kv_view *kv_view_begin(struct kv *kv)
     struct kv_view *view = mem_zalloc(sizeof(*view));
     view->kv = kv;
     view->base = &kv->table;
+    view->begun = kv->changes;
     memcpy(view->unseen, kv->digests, sizeof(view->unseen));
     kv_table_init(&view->kept, kv->table.seed, &kv->stats.memory_bytes);
     kv_walk_begin(&view->base_walk, view->base, 0);
@@ -133,10 +139,28 @@ static void view_forget_read(struct kv_view *view)
     }
 }
 
+bool kv_view_sweep(struct kv_view *view)
+{
+    return kv_sweep_until(view->kv, view->begun, &(uint32_t){ SWEEP_BATCH });
+}
+
+static void view_sweep_all(struct kv_view *view)
+{
+    while (UNLIKELY(view->kv->table.has_flushed) && !kv_view_sweep(view)) {
+    }
+}
+
+void kv_views_sweep(struct kv *kv)
+{
+    for (struct kv_view *view = kv->views; view != NULL; view = view->next) {
+        view_sweep_all(view);
+    }
+}
+
 bool kv_view_is_ready(struct kv_view *view)
 {
     if (LIKELY(view->first.file == NULL && view->later.file == NULL) || view->is_done ||
-        view->part != NULL) {
+        view->part != NULL || kv_is_sweeping(view->kv, view->begun)) {
         return true;
     }
     if (!view->is_seated || view->changes != view->kv->changes) {
@@ -170,6 +194,7 @@ const struct kv_entry *kv_view_next(struct kv_view *view)
     if (view->is_done) {
         return NULL;
     }
+    view_sweep_all(view);
     if (!view->is_seated || view->changes != view->kv->changes) {
         view_seat(view);
     }
@@ -301,19 +326,46 @@ static struct kv_entry *stub_for(const struct kv_view *view, const struct kv_ent
     return is_in_file ? kv_stub_new(entry) : NULL;
 }
 
+/* Lets the view keep the key as it is.  Returns true if some view has now taken `old` itself. */
+static bool view_keep_old(struct kv_view *view, struct slice key, uint64_t hash,
+                          struct kv_entry *old, bool is_taken)
+{
+    if (!view_needs(view, key, hash)) {
+        return is_taken;
+    }
+    struct kv_entry *entry = old == NULL ? tombstone_new(key) : stub_for(view, old);
+    if (entry == NULL) {
+        entry = is_taken ? kv_entry_share(old) : old;
+        is_taken = true;
+    }
+    view_keep(view, hash, entry);
+    return is_taken;
+}
+
 bool kv_views_keep(struct kv *kv, struct slice key, uint64_t hash, struct kv_entry *old)
 {
     bool is_taken = false;
     for (struct kv_view *view = kv->views; view != NULL; view = view->next) {
-        if (!view_needs(view, key, hash)) {
-            continue;
+        is_taken = view_keep_old(view, key, hash, old, is_taken);
+    }
+    return is_taken;
+}
+
+/* A stub may stand for a flushed value, since a file that lacks it is written after the sweep. */
+bool kv_views_keep_flushed(struct kv *kv, uint64_t hash, struct kv_entry *entry,
+                           uint64_t flushed_at)
+{
+    bool is_taken = false;
+    for (struct kv_view *view = kv->views; view != NULL; view = view->next) {
+        if (view->begun >= flushed_at) {
+            uint64_t digest = kv_entry_digest(entry, hash), range = hash >> (64 - KV_DIGEST_BITS);
+            view->unseen[range] -= digest;
+            if (view->held != NULL) {
+                view->held[range] -= digest;
+            }
+        } else {
+            is_taken = view_keep_old(view, kv_entry_key_slice(entry), hash, entry, is_taken);
         }
-        struct kv_entry *entry = old == NULL ? tombstone_new(key) : stub_for(view, old);
-        if (entry == NULL) {
-            entry = is_taken ? kv_entry_share(old) : old;
-            is_taken = true;
-        }
-        view_keep(view, hash, entry);
     }
     return is_taken;
 }

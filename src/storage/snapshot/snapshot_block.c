@@ -10,6 +10,7 @@
 #include "storage/kv/kv_checksum.h"
 #include "storage/kv/kv_digest.h"
 #include "storage/kv/kv_disk_tier.h"
+#include "storage/kv/kv_flush.h"
 #include "storage/snapshot/snapshot_format.h"
 #include "storage/values/items_large_value.h"
 #include "storage/values/items_long_strings.h"
@@ -117,7 +118,7 @@ bool snapshot_block_fill(struct kv_view *view, uint32_t budget_entries, size_t b
             *out_entries += 1;
             continue;
         }
-        if (UNLIKELY(!kv_view_is_ready(view))) {
+        if (UNLIKELY(!kv_view_sweep(view) || !kv_view_is_ready(view))) {
             break;
         }
         const struct kv_entry *entry = kv_view_next(view);

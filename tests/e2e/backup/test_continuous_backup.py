@@ -289,12 +289,14 @@ class Following(Case):
         follower.says("took a base")
         return follower
 
-    def test_a_flush_in_steps_is_listed_once(self):
+    def test_a_large_flush_is_listed_once(self):
         fill = ["MSET", *range(34000)]
         client = self.enterContext(Client(self.source.port))
         client.pipeline([["SELECT", 1], ["SET", "other", 1], ["SELECT", 2], fill, ["SELECT", 0]])
         follower = self.follow()
-        client.pipeline([fill, ["DEL", *range(500)], ["FLUSHDB"], ["SELECT", 2], ["FLUSHDB"]])
+        client.pipeline([fill, ["DEL", *range(500)]])
+        for database in 0, 2:
+            client.pipeline([["SELECT", database], ["FLUSHDB"]])
         follower.catches_up()
         flushes = re.findall(r"FLUSHDB (\d+);.* (\S+)", listing(self.directory).stdout)
         self.assertEqual([database for database, _ in flushes], ["0", "2"])

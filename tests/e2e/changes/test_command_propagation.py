@@ -26,7 +26,7 @@ SEED = int(os.environ.get("PROPAGATE_SEED", "1"))
 ROUNDS = int(os.environ.get("PROPAGATE_ROUNDS", "12"))
 ROUND_COMMANDS = 400
 DATABASES = 3
-FLUSHED_KEYS = 17000      # more than FLUSHDB deletes at once beside another database
+FLUSHED_KEYS = 30000      # so many that FLUSHDB leaves them to be swept
 NOBODY = b"\0released"
 RUN_ALL = """local at = 1
 while at <= #ARGV do
@@ -199,14 +199,12 @@ class Standalone(Fed):
     def test_flushes(self) -> None:
         self.check_flushes()
 
-    def test_a_flush_in_steps_names_its_keys(self) -> None:
+    def test_a_large_flush_beside_another_database_is_one_command(self) -> None:
         keys = [b"%d" % i for i in range(FLUSHED_KEYS)]
         self.write([["MSET", *(word for key in keys for word in (key, 1))],
                     *lines("SELECT 1; SET other 1")])
-        mark, *commands = self.write([["FLUSHDB"]])
-        self.assertEqual(mark, [b"SELECT", b"0"])
-        self.assertEqual(sorted(words for words in commands if words != mark),
-                         sorted([b"DEL", key] for key in [*keys, b"the end"]))
+        self.assertEqual(self.write([["FLUSHDB"]]), [[b"FLUSHDB"]])
+        self.compare()
 
     def test_a_copy_that_has_counted_a_hyperloglog_counts_again(self) -> None:
         self.write([["PFADD", "log", *range(5000)]])

@@ -139,7 +139,7 @@ class Lone(harness.TestCase):
                 self.assertNotEqual(digests[0], digests[2])
 
     def test_crash_during_flushdb(self) -> None:
-        """Nothing comes back changed, and other databases keep everything."""
+        """All keys go or none, and other databases keep everything."""
         with harness.Server() as server:
             for db in (0, 1):
                 fill(server.port, db, MANY)
@@ -153,8 +153,7 @@ class Lone(harness.TestCase):
             with redis.Redis(port=server.port, db=1) as client:
                 left = client.mget(names(MANY))
                 self.assertEqual(client.dbsize(), sum(value is not None for value in left))
-                for value, was in zip(left, values(MANY, 1)):
-                    self.assertIn(value, (was, None))
+                self.assertTrue(left in (values(MANY, 1), [None] * MANY))
                 client.flushdb()
                 self.assertEqual((client.dbsize(), client.keys()), (0, []))
             with redis.Redis(port=server.port) as client:
@@ -194,7 +193,7 @@ class WithoutData(harness.TestCase):
                     self.assertEqual(writer.command("FLUSHALL"), "OK")
 
     def assert_once(self, seq: int) -> None:
-        """A repetition deletes nothing, although it finds a database that would go in steps."""
+        """A repetition deletes nothing, although it finds a large database."""
         self.assertEqual(self.holder.command("ONCE", "c", seq, "FLUSHDB"), "OK")
         fill(self.holder.port, 0, MANY)
         for node in self.empty, self.holder:

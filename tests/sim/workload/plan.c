@@ -37,7 +37,7 @@ static void thresholds_draw(struct thresholds *out, struct prng *prng, uint32_t 
     lower(prng, &out->txn_step_bytes, 64 + padding, 512 + padding);
     out->draft_bytes = 8 * out->piece_bytes;
     out->txn_shares_bytes = out->txn_step_bytes / 4;
-    lower(prng, &out->atomic_flush_keys, 0, 4);
+    lower(prng, &out->flush_keys, 0, 4);
     out->contended_waits = out->step_cost % 2; /* without a draw, which would change kept seeds */
     out->document_bytes = out->packed_items <= 3 ? 16 * out->packed_items : out->document_bytes;
     out->skipping_requests = out->step_cost / 2 % 2 * 2;

@@ -296,6 +296,7 @@ TEST(a_database_that_is_alone_has_no_second_table)
         }
         CHECK(kv_database_table(kv, 2) != &kv->table);
         kv_clear_database(kv, database, 0, 0);
+        reclaim(kv);
         CHECK(kv->secondaries == NULL);
         CHECK_EQ(kv_database(kv, 2).keys, 2 * NAMES);
         kv_free(kv);

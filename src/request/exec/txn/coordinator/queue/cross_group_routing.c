@@ -152,12 +152,17 @@ static enum independence independence_now(const struct dispatch *dispatch,
     return independence == INDEPENDENCE_FULL && !has_a_way ? INDEPENDENCE_FENCE : independence;
 }
 
+static bool is_flush(const struct request *request)
+{
+    return request->command->spread == SPREAD_EVERYWHERE;
+}
+
 /* Returns true if a request that arrived on the slot port stays within its slot's group, and so
  * needs no transaction. */
 static bool stays_in_slot(const struct shard *shard, const struct request *request)
 {
     return request->scope == SCOPE_NONE
-               ? !request_is_split_by_families(shard, request)
+               ? !is_flush(request) && !request_is_split_by_families(shard, request)
                : shard_is_one_group(shard) || !request_may_read_indexes(request);
 }
 
@@ -222,7 +227,8 @@ bool span_is_possible(const struct dispatch *dispatch, const struct request *req
     return span_is_on(dispatch) && request->asker.kind != ASKER_REMOTE &&
            request_bundle_kind(request) == BUNDLE_NONE &&
            request->command->id != COMMAND_ID_watch &&
-           (conn == NULL || !conn_by_slots(conn) || request_may_read_indexes(request) ||
+           (conn == NULL || !conn_by_slots(conn) || is_flush(request) ||
+            request_may_read_indexes(request) ||
             request_is_split_by_families(dispatch->shard, request));
 }
 
