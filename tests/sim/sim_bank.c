@@ -12,7 +12,7 @@
  * locked: the last look at all of them would not be answered.
  */
 #include "base/mem.h"
-#include "sim.h"
+#include "sim_flushes.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -70,12 +70,14 @@ struct sim_bank {
     struct transfer *transfers; /* owned */
     uint32_t count;
     struct ledger ledgers[ACCOUNTS];
+    struct sim_flushes *flushes; /* owned; NULL: the life has none */
 };
 
 struct sim_bank *sim_bank_new(struct sim *sim)
 {
     struct sim_bank *bank = mem_zalloc(sizeof(*bank));
     bank->sim = sim;
+    bank->flushes = sim_flushes_new(sim);
     prng_init(&bank->prng, sim->seed ^ UINT64_C(0x62616e6b));
     return bank;
 }
@@ -110,6 +112,7 @@ static void hang_up(struct teller *teller)
 
 void sim_bank_close(struct sim_bank *bank)
 {
+    sim_flushes_close(bank->flushes);
     for (uint32_t i = 0; i < TELLERS; i++) {
         hang_up(&bank->tellers[i]);
         buffer_free(&bank->tellers[i].numbered);
@@ -125,6 +128,7 @@ void sim_bank_free(struct sim_bank *bank)
     for (uint32_t i = 0; i < ACCOUNTS; i++) {
         mem_free(bank->ledgers[i].numbers);
     }
+    sim_flushes_free(bank->flushes);
     mem_free(bank->transfers);
     mem_free(bank);
 }
@@ -268,6 +272,7 @@ void sim_bank_step(struct sim_bank *bank)
 {
     uint64_t now_ns = sim_now(bank->sim);
     bank->next_ns = now_ns + (1 + prng_below(&bank->prng, PAUSE_MS)) * SIM_MS;
+    sim_flushes_step(bank->flushes);
     for (uint32_t i = 0; i < TELLERS; i++) {
         struct teller *teller = &bank->tellers[i];
         if (teller->is_waiting) {
