@@ -170,6 +170,7 @@ static void leave_lists(struct conn *conn)
         conn->is_filling = false;
     }
     conn_leave_turns(conn);
+    budget_line_leave(conn);
     server->stats.paused -= conn->is_blocked ? 1 : 0;
     conn->is_blocked = false;
     reserve_leave(conn);

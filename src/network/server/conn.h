@@ -41,7 +41,7 @@
  * soon as it takes something the usual bounds hold.
  *
  * When all connections together hold much, these bounds shrink (server_memory.c).  Deep pipelines
- * also take turns (conn_pipeline_fairness.c).
+ * also take turns (conn_pipeline_fairness.c), and so do long replies (conn_reply_budget.c).
  *
  * Read next: server.c (accept, events), conn.c (requests), conn_reply.c (answers).
  */
@@ -80,10 +80,12 @@ struct slot {
     size_t after;            /* bytes of `later` that follow this answer */
     size_t request_bytes;    /* conn_weigh */
     uint32_t reserved_bytes; /* of the connection's window (conn_reply_flow_control.c) */
-    uint32_t pooled_bytes;   /* of the server's pool */
+    uint32_t expected_bytes; /* of the server's budget (conn_reply_budget.c) */
     enum protocol protocol;  /* of the time of the request: HELLO may have come behind it */
     bool is_answered;
-    bool is_silent; /* CLIENT REPLY OFF: the answer is dropped */
+    bool is_silent;     /* CLIENT REPLY OFF: the answer is dropped */
+    bool is_pooled;     /* expected_bytes counts for the server's pool too */
+    bool is_unmeasured; /* The connection had had no reply to estimate this one by. */
 };
 
 /* A malformed request is answered when its turn comes: behind the requests that are in hand. */
@@ -102,6 +104,7 @@ enum conn_list_kind {
     CONN_LIST_FILLING,   /* server->filling */
     CONN_LIST_SUSPENDED, /* server->suspended */
     CONN_LIST_GROWING,   /* server->growing */
+    CONN_LIST_BUDGET,    /* server->budget.line */
     CONN_LISTS,
 };
 
@@ -151,6 +154,7 @@ struct conn {
     uint32_t in_hand;           /* requests handed out and not yet answered or deferred */
     enum malformed malformed;   /* what the parser's error text is about */
     bool has_yielded;           /* It is in server->yielded, and so is not resumable. */
+    bool awaits_budget;         /* It is in server->budget.line. */
     uint16_t yields_for;        /* Nothing is taken until so many more answers have come. */
     struct slice malformed_id;  /* JSON id to echo; lies in the arena */
     union {
@@ -225,6 +229,22 @@ struct taken {
     const char *begin;
 };
 
+/* The replies that all connections together have begun of late (conn_reply_budget.c). */
+struct reply_budget {
+    /* The size of all output buffers when this turn began. */
+    uint64_t output_before_bytes;
+    /* The expected size of the replies that were deferred in this turn. */
+    uint64_t reserved_bytes;
+    /* The expected size of all deferred replies, and the part of it that counts as stuck. */
+    uint64_t awaited_bytes, excused_bytes;
+    /* The expected size of the replies that have arrived since the last tick. */
+    uint64_t arrived_bytes;
+    /* The connections that wait for the budget, in order of arrival. */
+    struct conn_list line;
+    /* The connection that has left the line last in this turn.  It may be freed already. */
+    const struct conn *served;
+};
+
 struct server {
     struct io *io;
     struct server_options options;
@@ -271,6 +291,8 @@ struct server {
     uint32_t sharers;         /* This is the most that a recent turn has had ... */
     uint64_t shared_ms;       /* ... and this is when. */
     uint32_t deep_count;      /* So many connections are owed at least PIPELINE_DEEP answers. */
+
+    struct reply_budget budget;
 
     /* server_memory.c */
     uint64_t share_bytes; /* what one connection may hold right now */
@@ -357,6 +379,20 @@ static inline size_t conn_input_bytes(const struct conn *conn)
 void conn_yield_turn(struct conn *conn);
 /* Sets the share for the next turn, and lets the connections that have yielded go on. */
 void server_turn_end(struct server *server);
+
+/* ── conn_reply_budget.c ─────────────────────────────────────────────────────────────────────── */
+
+/* These count a deferred reply that has a reservation, from when it is made until it arrives. */
+void budget_take(struct server *server, const struct slot *slot);
+void budget_return(struct server *server, const struct slot *slot);
+void budget_tick(struct server *server);
+/* Takes the connection out of the line for the budget, if it is in it. */
+void budget_line_leave(struct conn *conn);
+/* Returns true if a connection waits for the budget, and some of it is left. */
+bool budget_line_may_move(const struct server *server);
+/* Makes the next connection of the line resumable, unless another one is or the budget is spent. */
+void budget_line_move(struct server *server);
+void budget_turn_end(struct server *server);
 
 /* ── conn_close.c ────────────────────────────────────────────────────────────────────────────── */
 

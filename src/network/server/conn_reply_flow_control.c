@@ -19,7 +19,7 @@
  *                stops at WINDOW_SMALLEST_BYTES.  A connection may always have one request in
  *                flight, so that request does not count for the pool.
  *
- * Read next: partition/reply_size_forecast.h.
+ * Read next: conn_reply_budget.c, partition/reply_size_forecast.h.
  */
 #include "network/server/conn.h"
 
@@ -86,8 +86,11 @@ static void reserve(struct conn *conn, uint64_t bytes, bool is_guess, bool must_
     uint32_t imagined = is_guess ? WINDOW_GUESS_BYTES : 0;
     uint32_t mean = (conn->recent_bytes + imagined) / (conn->recent_count + 1) + 1;
     uint32_t expected = bytes > mean ? at_most_a_window(bytes) : mean;
+    slot->expected_bytes = expected;
+    slot->is_unmeasured = conn->recent_count == 0;
+    budget_take(server, slot);
     if (conn->info.owed > 1) {
-        slot->pooled_bytes = expected;
+        slot->is_pooled = true;
         server->pooled_bytes += expected;
     }
     if (UNLIKELY(conn->info.owed > conn->probe_depth)) {
@@ -115,8 +118,10 @@ void conn_reserve_bounded(struct conn *conn, uint64_t bytes)
 
 void conn_window_release(struct conn *conn, const struct slot *slot, const struct reply *reply)
 {
+    struct server *server = conn->server;
     conn->reserved_bytes -= slot->reserved_bytes;
-    conn->server->pooled_bytes -= slot->pooled_bytes;
+    server->pooled_bytes -= slot->is_pooled ? slot->expected_bytes : 0;
+    budget_return(server, slot);
     conn->recent_bytes +=
         at_most_a_window(LIKELY(reply->gaps == NULL) ? reply_size(reply) : UINT64_MAX);
     conn->recent_count += 1;

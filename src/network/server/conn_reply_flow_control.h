@@ -1,6 +1,6 @@
 /*
  * conn_reply_flow_control.h — fast paths of the reply flow control (conn_reply_flow_control.c) for
- * connections whose replies are short.
+ * connections whose replies are short, and the budget that all share (conn_reply_budget.c).
  */
 #pragma once
 
@@ -18,3 +18,9 @@ bool conn_is_probing(const struct conn *conn);
 /* Reserves output space, as conn_reserve does, for a reply that cannot much exceed `bytes`.  It
  * does not pause the connection for reaching a new pipeline depth. */
 void conn_reserve_bounded(struct conn *conn, uint64_t bytes);
+
+/* Returns true if the node begins no further long reply of this connection for now. */
+bool conn_lacks_budget(const struct conn *conn);
+/* Suspends a connection that lacks budget until its turn comes, and returns true.  Returns false
+ * instead if its replies are few and the next is short.  The arguments are as for conn_reserve. */
+[[nodiscard]] bool conn_awaits_budget(struct conn *conn, uint64_t bytes, bool is_guess);

@@ -208,11 +208,14 @@ struct conn *server_on_event(struct server *server, const struct io_event *event
 
 struct conn *server_next_resumable(struct server *server)
 {
-    struct conn *conn = server->resumable.first;
-    if (conn == NULL || server->is_held || server->is_stopping) {
+    if (server->is_held || server->is_stopping) {
         return NULL;
     }
-    conn_resume(conn);
+    budget_line_move(server);
+    struct conn *conn = server->resumable.first;
+    if (conn != NULL) {
+        conn_resume(conn);
+    }
     return conn;
 }
 
@@ -252,6 +255,7 @@ void server_flush(struct server *server)
         conn_flush(conn);
     }
     server_memory_enforce(server);
+    budget_turn_end(server);
     server_turn_end(server);
 }
 
@@ -259,7 +263,7 @@ bool server_has_work(const struct server *server)
 {
     bool may_resume = !server->is_held && !server->is_stopping;
     return server->dirty.first != NULL || server->filling.first != NULL ||
-           (may_resume && server->resumable.first != NULL);
+           (may_resume && (server->resumable.first != NULL || budget_line_may_move(server)));
 }
 
 bool server_has_gaps(const struct server *server)
@@ -324,6 +328,7 @@ void server_tick(struct server *server, uint64_t now_ms)
          conn = conn->links[CONN_LIST_CLOGGED].next) {
         conn_listen(conn);
     }
+    budget_tick(server);
     server_memory_tick(server);
     reserve_tick(server);
     uint32_t visits = server->stats.clients / TICKS_PER_ROUND + 1;

@@ -3,6 +3,7 @@
  */
 #include "request/common/reply_flow_control.h"
 
+#include "network/server/transaction.h"
 #include "request/common/read_your_writes.h"
 #include "storage/kv/kv_entry.h"
 
@@ -60,6 +61,31 @@ void replies_reserve(const struct dispatch *dispatch, const struct request *requ
     if (UNLIKELY(forecast.bytes > LOGGED_ANSWER_BYTES_MAX) && is_read_of_other(dispatch, request)) {
         request_note_unlogged(request);
     }
+}
+
+/* Returns the estimated size of a request's reply.  Where the request selects an unknown part of a
+ * large value, the whole value counts. */
+static struct forecast forecast_at_most(const struct shard *shard, const struct request *request)
+{
+    const struct command *command = request->command;
+    if (command == NULL || !conn_is_authenticated(request->conn) ||
+        (transaction_is_open(conn_info(request->conn)) && command->id != COMMAND_ID_exec)) {
+        return (struct forecast){ .bytes = 0 };
+    }
+    struct forecast forecast = forecast_reply(shard, command, request->argc, request->argv);
+    if (forecast.is_guess && request->place.is_known) {
+        forecast.bytes += forecast_value_bytes(shard, request->place.partition, request->argv[1]);
+    }
+    return forecast;
+}
+
+bool replies_await_budget(const struct dispatch *dispatch, const struct request *request)
+{
+    if (!conn_lacks_budget(request->conn)) {
+        return false;
+    }
+    struct forecast forecast = forecast_at_most(dispatch->shard, request);
+    return conn_awaits_budget(request->conn, forecast.bytes, forecast.is_guess);
 }
 
 bool replies_may_release(const struct dispatch *dispatch)

@@ -3,7 +3,8 @@
  * data than their clients read.
  *
  *   the client's node   reserves each reply's estimated size
- *                       (network/server/conn_reply_flow_control.c)
+ *                       (network/server/conn_reply_flow_control.c), and begins only so many
+ *                       long replies at a time (network/server/conn_reply_budget.c)
  *   the leader          gives each link limited credit (forward/forward_flow_control.c)
  *   every replica       frees stored replies once they have arrived (forward/forward_reply_acks.c)
  *
@@ -42,6 +43,11 @@ static inline const struct asker *request_defer(const struct dispatch *dispatch,
     }
     return &request->asker;
 }
+
+/* Returns true if the request has to stay unread, because the node lacks the budget for its reply.
+ * Its connection is then suspended.  The request need not have been admitted. */
+[[nodiscard]] bool replies_await_budget(const struct dispatch *dispatch,
+                                        const struct request *request);
 
 /* replies_may_release returns true if the cluster version supports freeing stored replies early.
  * replies_release does that by logging an empty write under the sender and sequence number in

@@ -16,6 +16,7 @@
 #include "io/io.h"
 #include "network/server/transaction.h"
 #include "request/common/independent_keys.h"
+#include "request/common/reply_flow_control.h"
 #include "request/exec/block/block.h"
 #include "request/front/connection_draining.h"
 #include "request/front/pipeline_order.h"
@@ -239,11 +240,16 @@ static bool has_flag(const struct request *request, uint32_t flags)
 }
 
 /* Decides, in place of order_decide, whether a request may start if its client has closed the
- * connection or is about to be disconnected, or during CLIENT PAUSE ALL. */
-COLD static enum order_verdict decide_parting(struct dispatch *dispatch,
+ * connection or is about to be disconnected, during CLIENT PAUSE ALL, or if the node is busy with
+ * long replies. */
+COLD static enum order_verdict decide_unusual(struct dispatch *dispatch,
                                               const struct request *request)
 {
     struct conn *conn = request->conn;
+    bool serves_keys = !dispatch->front->is_loading && dispatch->front->busy.number == 0;
+    if (serves_keys && replies_await_budget(dispatch, request)) {
+        return ORDER_WAIT;
+    }
     if (conn_info(conn)->close == CONN_CLOSE_ABANDONS) {
         struct conn_wait wait = { .is_pop = has_flag(request, COMMAND_POPS) };
         if (has_flag(request, COMMAND_WRITE) && conn_drops(conn, conn_tickets(conn), wait)) {
@@ -276,11 +282,11 @@ static uint32_t batch_run(struct dispatch *dispatch, struct request *batch, uint
     uint32_t traced = trace_pick(tracer, &tracer->clients, count);
     struct conn_info *info = conn_info(conn);
     independent_follow(dispatch, conn);
-    bool is_parting =
+    bool is_unusual =
         (dispatch->front->drain_kinds | info->close | (dispatch->holds & HOLD_PAUSE)) != 0 ||
-        info->moving >= CONN_MOVING_DUE;
+        info->moving >= CONN_MOVING_DUE || conn_lacks_budget(conn);
     for (uint32_t i = 0; i < count; i++) {
-        enum order_verdict verdict = UNLIKELY(is_parting) ? decide_parting(dispatch, &batch[i])
+        enum order_verdict verdict = UNLIKELY(is_unusual) ? decide_unusual(dispatch, &batch[i])
                                                           : order_decide(dispatch, &batch[i]);
         if (LIKELY(verdict == ORDER_START)) {
             admit_and_run(dispatch, &batch[i], start_ns, i == traced ? count : 0);

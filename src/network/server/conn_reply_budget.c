@@ -1,0 +1,140 @@
+/*
+ * conn_reply_budget.c — limits the replies that all connections together begin at a time.
+ *
+ * Each connection's window (conn_reply_flow_control.c) admits at least one request.  Hundreds of
+ * them could so make one turn of the loop produce hundreds of megabytes.  The other nodes would
+ * hear nothing meanwhile, and the limit on clients' memory is enforced only at the end of a turn.
+ * So the node has a budget, which is spent in two cases:
+ *
+ *   per turn    The replies that this turn has written or reserved have reached TURN_BYTES.
+ *   under way   The reserved replies have reached AWAITED_BYTES_MAX or the pool, since they may all
+ *               arrive in one turn.  While hardly any arrive, each tick excuses TURN_BYTES more, so
+ *               that requests for a group without a majority do not stop those for other groups.
+ *               While they flow, each tick takes as much back.
+ *
+ * Then a connection waits in a line if its next reply is long, or if it has many replies already.
+ * A new connection first waits for the reply that shows how long its replies are.  The request
+ * stays unread, and so cannot time out.  All other requests pass.
+ *
+ * Read next: request/common/reply_flow_control.h.
+ */
+#include "base/compare.h"
+#include "network/server/conn.h"
+#include "network/server/conn_reply_flow_control.h"
+
+enum {
+    /* Writing and sending so much takes some milliseconds, even into fresh pages. */
+    TURN_BYTES = 4 << 20,
+    AWAITED_BYTES_MAX = 4 * TURN_BYTES,
+    /* A connection with less unsent and expected output may go on with short replies. */
+    FEW_BYTES = 16 << 10,
+    /* Forecasts leave out values up to this size, so a connection's first replies count it. */
+    UNMEASURED_BYTES = 4 << 10,
+};
+
+static bool awaits_too_much(const struct server *server)
+{
+    uint64_t bytes = server->budget.awaited_bytes - server->budget.excused_bytes;
+    return bytes >= WINDOW_POOL_BYTES_MIN &&
+           bytes >= min_u64(server_pool_bytes(server), AWAITED_BYTES_MAX);
+}
+
+static bool is_spent(const struct server *server)
+{
+    const struct reply_budget *budget = &server->budget;
+    return server->stats.output_buffer_bytes + budget->reserved_bytes >=
+               budget->output_before_bytes + TURN_BYTES ||
+           awaits_too_much(server);
+}
+
+static uint64_t bytes_of(const struct slot *slot)
+{
+    return slot->expected_bytes + (slot->is_unmeasured ? UNMEASURED_BYTES : 0);
+}
+
+void budget_take(struct server *server, const struct slot *slot)
+{
+    server->budget.reserved_bytes += bytes_of(slot);
+    server->budget.awaited_bytes += bytes_of(slot);
+}
+
+void budget_return(struct server *server, const struct slot *slot)
+{
+    struct reply_budget *budget = &server->budget;
+    budget->awaited_bytes -= bytes_of(slot);
+    budget->arrived_bytes += bytes_of(slot);
+    budget->excused_bytes = min_u64(budget->excused_bytes, budget->awaited_bytes);
+}
+
+void budget_tick(struct server *server)
+{
+    struct reply_budget *budget = &server->budget;
+    if (budget->arrived_bytes < TURN_BYTES) {
+        budget->excused_bytes = min_u64(budget->excused_bytes + TURN_BYTES, budget->awaited_bytes);
+    } else {
+        budget->excused_bytes -= min_u64(budget->excused_bytes, TURN_BYTES);
+    }
+    budget->arrived_bytes = 0;
+}
+
+bool conn_lacks_budget(const struct conn *conn)
+{
+    const struct server *server = conn->server;
+    return UNLIKELY(is_spent(server)) ||
+           (UNLIKELY(server->budget.line.first != NULL) && conn != server->budget.served);
+}
+
+bool conn_awaits_budget(struct conn *conn, uint64_t bytes, bool is_guess)
+{
+    uint64_t usual_bytes = is_guess ? conn->recent_bytes / (conn->recent_count + 1) : 0;
+    bool is_modest = max_u64(bytes, usual_bytes) < FEW_BYTES &&
+                     conn_queued_weight(conn) + conn->reserved_bytes < FEW_BYTES;
+    if (conn->recent_count == 0 && conn->reserved_bytes > 0) {
+        conn_await_answers(conn);
+        return true;
+    }
+    if (is_modest || conn->socket == NULL || conn_is_full(conn)) {
+        return false;
+    }
+    if (!conn->awaits_budget) {
+        conn->awaits_budget = true;
+        conn_list_push(&conn->server->budget.line, CONN_LIST_BUDGET, conn);
+    }
+    conn_suspend(conn);
+    return true;
+}
+
+void budget_line_leave(struct conn *conn)
+{
+    if (conn->awaits_budget) {
+        conn->awaits_budget = false;
+        conn_list_remove(&conn->server->budget.line, CONN_LIST_BUDGET, conn);
+    }
+}
+
+bool budget_line_may_move(const struct server *server)
+{
+    return UNLIKELY(server->budget.line.first != NULL) && !is_spent(server);
+}
+
+void budget_line_move(struct server *server)
+{
+    if (UNLIKELY(server->budget.line.first != NULL) && server->resumable.first == NULL &&
+        server->budget.served == NULL) {
+        /* The line gets a turn's budget of its own, or a steady flow of messages could stop it. */
+        budget_turn_end(server);
+    }
+    while (server->resumable.first == NULL && budget_line_may_move(server)) {
+        struct conn *conn = server->budget.line.first;
+        budget_line_leave(conn);
+        server->budget.served = conn;
+        conn_wake(conn);
+    }
+}
+
+void budget_turn_end(struct server *server)
+{
+    server->budget.output_before_bytes = server->stats.output_buffer_bytes;
+    server->budget.reserved_bytes = 0;
+    server->budget.served = NULL;
+}

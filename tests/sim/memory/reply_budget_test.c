@@ -1,0 +1,131 @@
+/*
+ * reply_budget_test.c — very many clients ask for long replies at once: no turn of the loop makes
+ * more than a few of them, and other clients go on.
+ */
+#include "support/small_cluster.h"
+
+enum { LONG_BYTES = 200000, CLIENTS = 200, TURN_BYTES_MAX = 32 << 20 };
+
+struct crowd {
+    struct machine *at;
+    struct sim_client *clients[CLIENTS];
+};
+
+static struct several with_value(uint64_t seed, uint32_t bytes)
+{
+    struct several nodes = several_new(seed, 3);
+    char last[16];
+    (void)snprintf(last, sizeof(last), "%u", bytes - 1);
+    CHECK_EQ(number_of(ASK(nodes.leader, "SETRANGE", "{k}long", last, "x")), bytes);
+    wait_ms(&nodes, 100);
+    return nodes;
+}
+
+/* All clients send these requests at the same moment. */
+static struct crowd crowd_new(struct machine *at, const char *lines)
+{
+    struct crowd crowd = { .at = at };
+    for (uint32_t i = 0; i < CLIENTS; i++) {
+        crowd.clients[i] = sim_client_connect(at->world, at->node, PORT, NULL);
+    }
+    pass(at, SECOND / 10, /* until_answer= */ false);
+    for (uint32_t i = 0; i < CLIENTS; i++) {
+        CHECK_EQ(sim_client_send(crowd.clients[i], slice_from(lines)), strlen(lines));
+    }
+    return crowd;
+}
+
+static void crowd_free(const struct crowd *crowd)
+{
+    for (uint32_t i = 0; i < CLIENTS; i++) {
+        sim_client_close(crowd->clients[i]);
+    }
+}
+
+/* Returns how many bytes have come for all clients. */
+static uint64_t crowd_read(const struct crowd *crowd)
+{
+    struct buffer in = { 0 };
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < CLIENTS; i++, bytes += in.size) {
+        in.size = 0;
+        (void)sim_client_recv(crowd->clients[i], &in);
+    }
+    buffer_free(&in);
+    return bytes;
+}
+
+/* Runs the world for so long.  Returns the most by which one turn has filled a node's output. */
+static uint64_t largest_turn_bytes(const struct machine *machine, uint64_t ns)
+{
+    const struct server_stats *stats = server_stats(machine->minidb->server);
+    uint64_t until_ns = sim_world_now_ns(machine->world) + ns, most = 0;
+    for (struct sim_turn turn; sim_world_step(machine->world, until_ns, &turn);) {
+        uint64_t before = stats->output_buffer_bytes + stats->bytes_out;
+        if (turn.node != NULL) {
+            const struct machine *running = sim_node_owner(turn.node);
+            CHECK(node_run_once(running->minidb) > 0);
+        }
+        uint64_t after = stats->output_buffer_bytes + stats->bytes_out;
+        most = after > before + most ? after - before : most;
+    }
+    return most;
+}
+
+/* Each client of a follower, and then of the leader, pipelines `depth` reads of one value. */
+static void read_together(uint32_t value_bytes, uint32_t depth)
+{
+    struct several nodes = with_value(1, value_bytes);
+    struct buffer lines = { 0 };
+    for (uint32_t i = 0; i < depth; i++) {
+        buffer_append_text(&lines, "GET {k}long\r\n");
+    }
+    buffer_append_byte(&lines, '\0');
+    int head_bytes = snprintf(NULL, 0, "$%u\r\n", value_bytes);
+    uint64_t wanted = (uint64_t)CLIENTS * depth * ((uint32_t)head_bytes + value_bytes + 2);
+    for (uint32_t i = 0; i < 2; i++) {
+        struct machine *at = i == 0 ? nodes.first : nodes.leader;
+        struct crowd crowd = crowd_new(at, lines.data);
+        /* The requests wait until the node takes them all in one turn. */
+        server_hold(at->minidb->server, true);
+        wait_ms(&nodes, 20);
+        server_hold(at->minidb->server, false);
+        uint64_t received = 0;
+        for (uint32_t step = 0; step < 2000 && received < wanted; step++) {
+            CHECK(largest_turn_bytes(at, SECOND / 200) < TURN_BYTES_MAX);
+            received += crowd_read(&crowd);
+        }
+        CHECK_EQ(received, wanted);
+        crowd_free(&crowd);
+    }
+    buffer_free(&lines);
+    several_free(&nodes);
+}
+
+TEST(no_turn_answers_all_clients_that_read_a_long_value)
+{
+    read_together(LONG_BYTES, 2);
+}
+
+TEST(no_turn_answers_all_pipelines_that_read_a_value_too_short_for_forecasts)
+{
+    read_together(4000, 64);
+}
+
+TEST(requests_that_get_no_answer_hold_up_no_short_reply_and_a_long_one_briefly)
+{
+    struct several nodes = with_value(2, LONG_BYTES);
+    cut_off(&nodes, nodes.first);
+    struct crowd crowd = crowd_new(nodes.first, "GETEX {k}long PERSIST\r\n");
+    wait_ms(&nodes, 5);
+    CHECK(server_stats(nodes.first->minidb->server)->paused > 0);
+    send_text(nodes.first, "GET {k}none ANY\r\n");
+    CHECK(begins(answers(nodes.first, 5), "$-1"));
+    send_text(nodes.first, "GET {k}long ANY\r\n");
+    CHECK(begins(answers(nodes.first, 1000), "$200000"));
+    CHECK_EQ(crowd_read(&crowd), 0);
+    crowd_free(&crowd);
+    several_free(&nodes);
+}
+
+TEST_MAIN
