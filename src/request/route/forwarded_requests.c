@@ -4,6 +4,7 @@
  */
 #include "request/route/route.h"
 
+#include "base/compare.h"
 #include "base/prefetch.h"
 #include "request/common/reply_flow_control.h"
 #include "request/exec/admin/admin.h"
@@ -69,38 +70,22 @@ void route_fetch_remote(const struct dispatch *dispatch, const struct remote_key
     kv_prefetch(wanted, count);
 }
 
-/* Returns true if the request is subject to the flow control (credit) for long replies on its link.
- * A request that arrived in chunks is exempt, since refusing it would not stop the later ones.  So
- * is one that may wait for a lock, whose credit could block the transaction message that releases
- * the lock. */
-static bool needs_credit(const struct dispatch *dispatch, const struct replica *replica,
-                         const struct request *request)
+/* Returns the credit that another node's request needs of its link, or 0 if its reply is short
+ * (common/reply_flow_control.h).  A request that arrived in chunks needs none, since refusing it
+ * would not stop the later ones. */
+static uint32_t credit_needed(const struct shard *shard, const struct request *request)
 {
     bool came_in_chunks = request->spool != NULL && request_is_large(request);
-    return !came_in_chunks && !leader_may_wait_for_lock(dispatch, replica, request);
-}
-
-/* Reserves link credit for a forwarded request whose reply may be long.  Returns false if too many
- * long replies are in flight to its node (common/reply_flow_control.h). */
-static bool take_credit(struct dispatch *dispatch, const struct request *request)
-{
-    const struct shard *shard = dispatch->shard;
-    if (request->scope < GROUP_WIDE &&
-        !forecast_may_be_long(shard, request->command, request->scope)) {
-        return true;
+    if (came_in_chunks || (request->scope < GROUP_WIDE &&
+                           !forecast_may_be_long(shard, request->command, request->scope))) {
+        return 0;
     }
     uint64_t bytes = forecast_reply(shard, request->command, request->argc, request->argv).bytes;
     if (UNLIKELY(request->kind == REQUEST_SHADOW) && bytes > LOGGED_ANSWER_BYTES_MAX) {
         bytes = LOGGED_ANSWER_BYTES_MAX;
     }
-    /* The limit is twice the reply pool, so a node that estimates its reply sizes well is never
-     * refused. */
-    uint64_t limit_bytes = 2 * server_pool_bytes(dispatch->server);
     /* Values beyond VALUE_BYTES_MAX are streamed, and take no room on the link. */
-    return bytes <= KV_INLINE_VALUE_MAX ||
-           forward_credit_take(dispatch->forward, request->asker.remote.link,
-                               request->asker.remote.request,
-                               bytes < VALUE_BYTES_MAX ? bytes : VALUE_BYTES_MAX, limit_bytes);
+    return bytes <= KV_INLINE_VALUE_MAX ? 0 : (uint32_t)min_u64(bytes, VALUE_BYTES_MAX);
 }
 
 /* Handles a request whose Raft group accepts no more writes for now.  Another node's request is
@@ -146,8 +131,9 @@ enum outcome route_remote(struct dispatch *dispatch, struct request *request)
         refuse_keys_outside_scope(dispatch, request);
         return OUTCOME_DONE;
     }
-    if (link != 0 && forecast_is_needed(request->command, request->argc) &&
-        needs_credit(dispatch, replica, request) && UNLIKELY(!take_credit(dispatch, request))) {
+    bool may_be_long = link != 0 && forecast_is_needed(request->command, request->argc);
+    uint32_t credit_bytes = may_be_long ? credit_needed(shard, request) : 0;
+    if (UNLIKELY(credit_bytes > 0) && !leader_take_credit(dispatch, request, credit_bytes)) {
         /* The refused request will be sent again, and is counted then. */
         dispatch->commands_processed -= counts;
         return OUTCOME_REPLAN;
@@ -166,6 +152,8 @@ enum outcome route_remote(struct dispatch *dispatch, struct request *request)
     enum outcome outcome = leader_run(dispatch, replica, request);
     if (UNLIKELY(outcome == OUTCOME_REPLAN) && request->lacks_room) {
         outcome = wait_for_room(dispatch, request);
+    } else if (UNLIKELY(credit_bytes > 0)) {
+        queue_defer_credit(dispatch, replica, request, credit_bytes);
     }
     if (link != 0 && request->shares_batch_time) {
         /* The read has run at once under the leader's lease, outside any timed batch, so it is

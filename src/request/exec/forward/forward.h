@@ -174,6 +174,8 @@ bool forward_has_lent(const struct forward *forward);
  * `limit_bytes` of answers under way, and the request is to be refused (forward_flow_control.c). */
 [[nodiscard]] bool forward_credit_take(struct forward *forward, uint64_t link, uint64_t request,
                                        uint64_t bytes, uint64_t limit_bytes);
+/* Returns the credit that the request has just taken, because it does not run yet after all. */
+void forward_credit_put_back(struct forward *forward, uint64_t link, uint64_t request);
 /* Surely not done: we do not lead the group in that term. */
 void forward_refuse(struct forward *forward, uint64_t link, uint64_t request);
 

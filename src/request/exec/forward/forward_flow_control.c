@@ -8,6 +8,10 @@
  * link until it is answered.  While the credit and the link's unsent answers together exceed the
  * limit, such a request is refused.  Its node resends it shortly afterwards, unless it has closed
  * the client's connection meanwhile.
+ *
+ * A request that waits in the leader's queue holds no credit, and takes it when its turn has come
+ * (leader/queue.c).  So the requests that have waited for one lock or one value on disk do not all
+ * answer at once, and none of them keeps out the message that would release its lock.
  */
 #include "request/exec/forward/forward_internal.h"
 
@@ -16,8 +20,7 @@
 enum {
     CREDIT_PLACES = 1024,
     /* All of a link's reservations for long replies (its credit) lapse if none was granted for this
-     * long.  A request with credit may be waiting for a lock, and the message that releases the
-     * lock may be queued behind a refused request. */
+     * long.  A request with credit may be waiting for a majority, or may never be answered. */
     LAPSE_MS = 500,
 };
 
@@ -60,5 +63,13 @@ void forward_credit_return(struct link_credit *credit, uint64_t request)
     if (credit->places[request % CREDIT_PLACES].request == request) {
         credit->bytes -= credit->places[request % CREDIT_PLACES].bytes;
         credit->places[request % CREDIT_PLACES].bytes = 0;
+    }
+}
+
+void forward_credit_put_back(struct forward *forward, uint64_t link, uint64_t request)
+{
+    struct link_credit *credit = forward_link_get(forward, link)->credit;
+    if (credit != NULL) {
+        forward_credit_return(credit, request);
     }
 }

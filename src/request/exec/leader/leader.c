@@ -89,10 +89,3 @@ enum outcome leader_run(struct dispatch *dispatch, struct replica *replica, stru
                             may_wake ? piggyback_try(dispatch, replica, request)
                                      : leader_try(dispatch, replica, request));
 }
-
-bool leader_may_wait_for_lock(const struct dispatch *dispatch, const struct replica *replica,
-                              const struct request *request)
-{
-    return UNLIKELY(locks_may_exist(dispatch->shard)) &&
-           (queue_holds(dispatch, replica) || leader_is_locked(dispatch, replica, request));
-}

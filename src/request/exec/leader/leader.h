@@ -30,15 +30,20 @@ struct hash_set;
 uint64_t leader_full_member(const struct dispatch *dispatch, const struct replica *replica);
 /* Writes the error reply that says why a damaged or disputed partition is not served. */
 void leader_reply_unfit(const struct shard *shard, uint32_t partition, struct reply *reply);
-/* Returns true if the request may have to wait for a transaction's lock: on one of its own keys, or
- * because it queues behind another request. */
-bool leader_may_wait_for_lock(const struct dispatch *dispatch, const struct replica *replica,
-                              const struct request *request);
+/* Reserves `bytes` of its link's credit for another node's request.  Returns false if too many long
+ * replies are in flight to that node (common/reply_flow_control.h). */
+[[nodiscard]] bool leader_take_credit(struct dispatch *dispatch, const struct request *request,
+                                      uint32_t bytes);
 /* Returns true if no partition that the request needs is damaged or disputed.  Otherwise it answers
  * the request with an error. */
 bool leader_serves(struct dispatch *dispatch, struct request *request);
 
 /* ── the queues ──────────────────────────────────────────────────────────────────────────────── */
+
+/* If leader_run has just queued the request, returns the `bytes` of credit that it has taken.  It
+ * takes them again when its turn has come. */
+void queue_defer_credit(struct dispatch *dispatch, const struct replica *replica,
+                        const struct request *request, uint32_t bytes);
 
 /* Moves the queued requests of this node's own clients to forward.c.  Call it before forwarding a
  * request that could otherwise overtake one of them. */

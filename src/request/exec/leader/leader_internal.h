@@ -165,6 +165,12 @@ struct queued {
     /* The handle of the disk read that the request waits for (storage/snapshot/cold_value_reads.h),
      * or 0. */
     uint32_t cold_ticket;
+    /* The credit that another node's request needs of its link to run, or 0 for a short reply. */
+    uint32_t credit_bytes;
+    /* True if the request has taken that credit in the current pass over the queue. */
+    bool has_credit;
+    /* True if the link had no credit left when the request last had its turn. */
+    bool lacks_credit;
     /* The number of times that the chunks of the request's large change were discarded, so that it
      * had to run again. */
     uint32_t voided;
@@ -193,8 +199,8 @@ struct request_queue {
     bool must_drain;
     /* True if a queued request may still have long arguments to parse. */
     bool has_preparsing;
-    /* True if the queue's retry timer is set because a request waits for a lock, a disk read or a
-     * large change. */
+    /* True if the queue's retry timer is set because a request waits for a lock, a disk read,
+     * credit or a large change. */
     bool has_locked;
     /* The wound-wait age that all unblocked requests share.  0 means that no transaction has needed
      * it since the first of them was served. */

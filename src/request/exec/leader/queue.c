@@ -40,9 +40,10 @@
  * log to drain.
  *
  * A request whose cold values are being read (partition/disk_tier/tier.h) also waits here, with the
- * later requests of its connection.
+ * later requests of its connection.  So does another node's request with a long reply, if its link
+ * has no credit when its turn has come (forward/forward_flow_control.c).
  *
- * Order: creating and freeing, cold values, locks.  Read next: run_queued_requests.c.
+ * Order: creating and freeing, credit, cold values, locks.  Read next: run_queued_requests.c.
  */
 #include "request/exec/leader/leader_internal.h"
 
@@ -73,6 +74,13 @@ static void wait_end(struct queued *item)
 {
     lock_wait_free(item->wait);
     item->wait = NULL;
+}
+
+static void credit_put_back(struct dispatch *dispatch, struct queued *item)
+{
+    const struct asker *asker = &item->request->asker;
+    forward_credit_put_back(dispatch->forward, asker->remote.link, asker->remote.request);
+    item->has_credit = false;
 }
 
 static void item_free(struct request_queues *queues, struct queued *item)
@@ -183,6 +191,9 @@ void queue_sweep(struct dispatch *dispatch, uint32_t place)
             queue->direct -= is_direct(item);
             item_free(queues, item);
         } else {
+            if (UNLIKELY(item->has_credit)) {
+                credit_put_back(dispatch, item);
+            }
             request_note_moved(item->request, has_moved ? now_ms : 0);
             queue->last = item;
             at = &item->next;
@@ -289,6 +300,32 @@ void queues_leave_groups(struct dispatch *dispatch)
     }
 }
 
+/* ── credit ──────────────────────────────────────────────────────────────────────────────────── */
+
+bool leader_take_credit(struct dispatch *dispatch, const struct request *request, uint32_t bytes)
+{
+    /* The limit is twice the reply pool, so a node that estimates its reply sizes well never has to
+     * wait. */
+    return forward_credit_take(dispatch->forward, request->asker.remote.link,
+                               request->asker.remote.request, bytes,
+                               2 * server_pool_bytes(dispatch->server));
+}
+
+void queue_defer_credit(struct dispatch *dispatch, const struct replica *replica,
+                        const struct request *request, uint32_t bytes)
+{
+    if (!queue_holds(dispatch, replica)) {
+        return;
+    }
+    struct queued *last = dispatch->queues.of[replica->slot].last;
+    const struct asker *asker = &last->request->asker;
+    if (asker->kind == ASKER_REMOTE && asker->remote.link == request->asker.remote.link &&
+        asker->remote.request == request->asker.remote.request) {
+        last->credit_bytes = bytes;
+        credit_put_back(dispatch, last);
+    }
+}
+
 /* ── cold values ─────────────────────────────────────────────────────────────────────────────── */
 
 /* Queues a forwarded request until its values that are only on disk are read, and then returns
@@ -374,15 +411,15 @@ static void review(struct dispatch *dispatch, uint32_t slot)
     dispatch->queues.has_moved = true;
 }
 
-/* Returns true if the first unblocked request of the queue waits for a disk read.  It would then
- * gain nothing from making transactions wait for it. */
-static bool first_awaits_disk(const struct tier *tier, const struct request_queue *queue)
+/* Returns true if the first unblocked request of the queue waits for a disk read or for credit.  It
+ * would then gain nothing from making transactions wait for it. */
+static bool first_awaits_io(const struct tier *tier, const struct request_queue *queue)
 {
-    const struct queued *item = LIKELY(tier == NULL) ? NULL : queue->first;
+    const struct queued *item = queue->first;
     while (item != NULL && (queued_has_ended(item) || item->is_blocked)) {
         item = item->next;
     }
-    return item != NULL && !tier_is_read(tier, item->cold_ticket);
+    return item != NULL && (item->lacks_credit || !tier_is_read(tier, item->cold_ticket));
 }
 
 bool queue_goes_first(struct dispatch *dispatch, const struct replica *replica, uint64_t stamp,
@@ -396,7 +433,7 @@ bool queue_goes_first(struct dispatch *dispatch, const struct replica *replica, 
         queue->stamp = lock_stamp(dispatch);
     }
     return (queue->stamp != 0 && queue->stamp < stamp &&
-            !first_awaits_disk(dispatch->shard->tier, queue)) ||
+            !first_awaits_io(dispatch->shard->tier, queue)) ||
            lock_waits_claim(dispatch, &queue->waits, stamp, keys);
 }
 

@@ -221,8 +221,20 @@ static void note_read(struct dispatch *dispatch, const struct replica *replica, 
     }
 }
 
-/* Returns true if the request has to keep waiting, for a lock or a disk read, although its turn has
- * come.  The later requests of its connection then wait too. */
+/* Takes the credit that the request's long reply needs of its link.  Returns false if there is
+ * none. */
+static bool takes_credit(struct dispatch *dispatch, struct queued *item)
+{
+    item->has_credit =
+        item->has_credit || leader_take_credit(dispatch, item->request, item->credit_bytes);
+    /* Transactions may pass a request that begins to wait for credit. */
+    dispatch->queues.has_moved |= !item->has_credit && !item->lacks_credit;
+    item->lacks_credit = !item->has_credit;
+    return item->has_credit;
+}
+
+/* Returns true if the request has to keep waiting, for a lock, a disk read or credit, although its
+ * turn has come.  The later requests of its connection then wait too. */
 static bool must_keep_waiting(struct dispatch *dispatch, const struct replica *replica,
                               struct sources *waiting, struct queued *item)
 {
@@ -231,7 +243,9 @@ static bool must_keep_waiting(struct dispatch *dispatch, const struct replica *r
         if (UNLIKELY(item->cold_ticket != 0)) {
             note_read(dispatch, replica, item);
         }
-        return false;
+        if (LIKELY(item->credit_bytes == 0) || takes_credit(dispatch, item)) {
+            return false;
+        }
     }
     if (item->is_locked && locks_are_known(dispatch->shard, replica)) {
         queue_wait_begin(dispatch, replica, item);
