@@ -15,6 +15,15 @@ static bool fits_whole(const struct shard *shard, const struct request *request)
            shard->consensus->batch_bytes_max;
 }
 
+/* Returns true if one leader runs a multi-key command of its group as a whole, although it fits
+ * into no log entry.  A read needs no entry, and an oversized write is logged in chunks. */
+static bool goes_in_chunks(const struct shard *shard, const struct request *request)
+{
+    return (request->command->flags & COMMAND_WRITE) != 0
+               ? request_is_oversized(shard, request)
+               : feature_is_on(shard->keyspace.cluster_version, FEATURE_LARGE_REQUESTS);
+}
+
 uint32_t request_scope(const struct shard *shard, const struct request *request)
 {
     const struct command *command = request->command;
@@ -42,7 +51,7 @@ uint32_t request_scope(const struct shard *shard, const struct request *request)
     bool is_within = shard_is_one_group(shard) ||
                      (differing < width && (effect & COMMAND_KEYSPACE) == 0 && has_overlay);
     return is_within && (command->spread != SPREAD_SPLIT || fits_whole(shard, request) ||
-                         ((effect & COMMAND_WRITE) != 0 && request_is_oversized(shard, request)))
+                         goes_in_chunks(shard, request))
                ? group_number(first / width * width, width)
                : SCOPE_NONE;
 }

@@ -11,13 +11,19 @@
 #include "request/exec/txn/span_routing.h"
 #include "request/exec/txn/txn.h"
 #include "request/route/attach_script_code.h"
+#include "request/route/many_keys.h"
 #include "request/route/plan.h"
 
 const char route_crossslot[] = OVERLAY_OUTSIDE_ERROR;
 
 bool route_to_coordinator(struct dispatch *dispatch, struct request *request)
 {
-    return span_run(dispatch, request, span_plan(dispatch, request)) != OUTCOME_REPLAN;
+    struct span_plan plan = span_plan(dispatch, request);
+    if (UNLIKELY(request->argc > MANY_KEYS_MIN) && plan.is_coordinated &&
+        !many_keys_admit(dispatch, request, &plan)) {
+        return true;
+    }
+    return span_run(dispatch, request, plan) != OUTCOME_REPLAN;
 }
 
 /* Splits a multi-key command into one request for each partition of its keys, and gathers their

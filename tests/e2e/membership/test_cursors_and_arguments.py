@@ -122,6 +122,14 @@ class AtTheLimit(harness.TestCase):
         self.assertEqual(ask(client, repeated(("SADD", "s"), "", MOST)), 1)
         self.assertEqual(ask(client, repeated(("EXEC", MOST - 2, "SADD", "s"), "a", MOST)), [1])
 
+    def test_dividing_many_keys_does_not_count_against_the_leader(self) -> None:
+        nodes = self.enterContext(cluster.Cluster(3, "--request-timeout", "500", is_steady=False,
+                                                  is_sharded=False))
+        follower = next(node for node in nodes if node is not nodes.leader_of("s"))
+        client = self.enterContext(wire.Client(follower.port))
+        self.assertEqual(cluster.ask_until(nodes, "SET", 7, "v"), "OK")
+        self.assertEqual(ask(client, wire.encode("DEL", *range(OLD_MOST))), 1)
+
 
 class Refusals(harness.TestCase):
     def setUp(self) -> None:

@@ -144,6 +144,20 @@ static void ask_by_key(struct batch *batch)
     }
 }
 
+/* Accounts for a step of the coordinator's own work on the batch, which began at `began_ns`.  With
+ * millions of keys a step takes seconds.  They must not count against the leaders, so the messages
+ * that follow are timed from now, and the locks and the requests get that much longer. */
+static void note_work(struct batch *batch, uint64_t began_ns)
+{
+    const struct shard *shard = batch->txns->shard;
+    uint64_t now_ns = io_clock_ns(shard->io);
+    uint32_t took_ms = (uint32_t)((now_ns - began_ns) / 1000000);
+    batch->longest_run_ms = took_ms > batch->longest_run_ms ? took_ms : batch->longest_run_ms;
+    if (UNLIKELY(batch->bytes > TXN_STEP_BYTES)) {
+        consensus_set_clock(shard->consensus, now_ns);
+    }
+}
+
 void batch_attempt(struct batch *batch)
 {
     struct txns *txns = batch->txns;
@@ -185,6 +199,9 @@ void batch_attempt(struct batch *batch)
     if (batch->is_plain || batch->batch_class == BATCH_CLASS_SCANS) {
         batch->running = NULL;
         (batch->is_plain ? plain_plan : listing_plan)(batch->workspace);
+    }
+    if (UNLIKELY(batch->bytes > TXN_STEP_BYTES)) {
+        note_work(batch, txns->shard->now_sampled_ns);
     }
     (is_by_key ? ask_by_key : batch_run_on)(batch);
 }
@@ -478,8 +495,7 @@ static bool run_unless_poison(struct batch *batch, struct txn_request *request)
 static void run_next(struct batch *batch)
 {
     struct txn_request *request = batch->running;
-    struct io *io = batch->txns->shard->io;
-    uint64_t began_ns = io_clock_ns(io);
+    uint64_t began_ns = io_clock_ns(batch->txns->shard->io);
     bool was_exclusive = batch->plan.is_exclusive;
     bool has_run = request_is_stopped(request) || run_unless_poison(batch, request);
     if (has_run) {
@@ -494,8 +510,7 @@ static void run_next(struct batch *batch)
     if (!has_run || batch->running == NULL) {
         remote_calls_send_deferred(batch->workspace);
     }
-    uint32_t took_ms = (uint32_t)((io_clock_ns(io) - began_ns) / 1000000);
-    batch->longest_run_ms = took_ms > batch->longest_run_ms ? took_ms : batch->longest_run_ms;
+    note_work(batch, began_ns);
 }
 
 void batch_run_on(struct batch *batch)

@@ -1,0 +1,108 @@
+/*
+ * many_keys_test.c — requests with very many keys at a member of a cluster: the memory that they
+ * take is counted, and one that would take too much is refused before it runs.
+ */
+#include "support/small_cluster.h"
+
+/* Sends the words of `head`, and then `count` keys with so many digits, each followed by `value`
+ * unless that is NULL.  The first key is "000...". */
+static void send_keys(struct machine *machine, const char *head, uint32_t count, int digits,
+                      const char *value)
+{
+    struct buffer words = { 0 }, out = { 0 };
+    uint32_t argc = count * (value != NULL ? 2 : 1);
+    for (const char *at = head; *at != '\0'; at += strspn(at, " "), argc++) {
+        int size = (int)strcspn(at, " ");
+        buffer_printf(&words, "$%d\r\n%.*s\r\n", size, size, at);
+        at += size;
+    }
+    buffer_printf(&out, "*%u\r\n", argc);
+    buffer_append_slice(&out, buffer_slice(&words));
+    for (uint32_t i = 0; i < count; i++) {
+        buffer_printf(&out, "$%d\r\n%0*u\r\n", digits, digits, i);
+        if (value != NULL) {
+            buffer_printf(&out, "$%zu\r\n%s\r\n", strlen(value), value);
+        }
+    }
+    machine->answer.size = 0;
+    for (size_t sent = 0, tries = 0; sent < out.size && tries < 100000; tries++) {
+        pass(machine, SECOND / 10000, /* until_answer= */ false);
+        sent += sim_client_send(machine->client, slice_make(out.data + sent, out.size - sent));
+    }
+    buffer_free(&words);
+    buffer_free(&out);
+}
+
+static const char *answer_of(struct machine *machine)
+{
+    if (!is_whole(&machine->answer)) {
+        pass(machine, 20 * SECOND, /* until_answer= */ true);
+    }
+    buffer_append_byte(&machine->answer, '\0');
+    return machine->answer.data;
+}
+
+static const char *ask_keys(struct machine *machine, const char *head, uint32_t count, int digits)
+{
+    send_keys(machine, head, count, digits, /* value= */ NULL);
+    return answer_of(machine);
+}
+
+static const char too_many[] = "-ERR the request has too many keys";
+
+/* The coordinator would refuse these keys, as it does for the deletion. */
+TEST(one_leader_runs_a_read_that_fits_into_no_log_entry)
+{
+    enum { KEYS = 10000, DIGITS = 1000 };
+    struct several nodes =
+        several_with(1, 3, (const char *const[]){ "maxmemory-clients", "32mb", NULL });
+    send_keys(nodes.leader, "MSET", 2, DIGITS, "v");
+    CHECK(begins(answer_of(nodes.leader), "+OK"));
+    for (uint32_t i = 0; i < 2; i++) {
+        struct machine *asked = i == 0 ? nodes.first : nodes.leader;
+        CHECK(begins(ask_keys(asked, "DEL", KEYS, DIGITS), too_many));
+        CHECK(begins(ask_keys(asked, "MGET", KEYS, DIGITS),
+                     "*10000\r\n$1\r\nv\r\n$1\r\nv\r\n$-1\r\n"));
+        CHECK_EQ(number_of(ask_keys(asked, "EXISTS", KEYS, DIGITS)), 2);
+        CHECK_EQ(number_of(ask_keys(asked, "TOUCH", KEYS, DIGITS)), 2);
+    }
+    CHECK(begins(ask_keys(nodes.first, "WATCH", KEYS, DIGITS), "+OK"));
+    send_keys(nodes.leader, "MSET", 1, DIGITS, "w");
+    CHECK(begins(answer_of(nodes.leader), "+OK"));
+    CHECK(begins(ASK(nodes.first, "MULTI"), "+OK"));
+    CHECK(begins(ASK(nodes.first, "INCR", "n"), "+QUEUED"));
+    send_text(nodes.first, "EXEC\r\n");
+    CHECK(begins(answers(nodes.first, 5000), "*-1"));
+    several_free(&nodes);
+}
+
+TEST(keys_across_groups_count_as_memory_of_clients)
+{
+    static const char *const heads[] = { "MGET",   "EXISTS",        "TOUCH",
+                                         "DEL",    "UNLINK",        "EVAL return 20000",
+                                         "SUNION", "EXEC 20001 DEL" };
+    struct several nodes =
+        several_with(2, 4, (const char *const[]){ "maxmemory-clients", "4mb", NULL });
+    struct machine *asked = nodes.first;
+    CHECK(begins(ASK(asked, "SET", "000000", "v"), "+OK"));
+    for (size_t i = 0; i < ARRAY_COUNT(heads); i++) {
+        CHECK(begins(ask_keys(asked, heads[i], 20000, 6), too_many));
+    }
+    send_keys(asked, "MSET", 20000, 6, "w");
+    CHECK(begins(answer_of(asked), too_many));
+    CHECK(begins(ASK(asked, "GET", "000000"), "$1\r\nv"));
+
+    const struct server_stats *stats = server_stats(asked->minidb->server);
+    uint64_t most = 0;
+    send_keys(asked, "DEL", 10000, 6, /* value= */ NULL);
+    for (uint32_t i = 0; i < 100000 && asked->answer.size == 0; i++) {
+        pass(asked, SECOND / 10000, /* until_answer= */ false);
+        most = stats->waiting_bytes > most ? stats->waiting_bytes : most;
+    }
+    CHECK_EQ(number_of(answer_of(asked)), 1);
+    CHECK(most > 10000 * 256);
+    CHECK_EQ(stats->waiting_bytes, 0);
+    several_free(&nodes);
+}
+
+TEST_MAIN
