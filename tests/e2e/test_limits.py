@@ -209,6 +209,17 @@ class SlowReaders(LimitCase):
         if IS_RELEASE:
             self.assertLess(rss_bytes(server) - before, 64 << 20)
 
+    def test_the_kernel_keeps_little_for_a_client_that_does_not_read(self):
+        server = self.start()
+        self.assertEqual(server.command("SET", "k", "v" * 100000), b"OK")
+        with socket.socket() as client:
+            client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 64 << 10)
+            client.connect(("127.0.0.1", server.port))
+            client.sendall(wire.encode("GET", "k") * 200)
+            time.sleep(0.3)
+            sent = server.command("INFO", "stats").split(b"total_net_output_bytes:")[1]
+        self.assertTrue(100000 < int(sent.split()[0]) < 2 << 20, sent.split()[0])
+
     def receive(self, client, buffer):
         view, at = memoryview(buffer), 0
         while at < len(buffer):

@@ -401,6 +401,14 @@ static bool socket_next(struct epoll_io *epoll, struct epoll_event *ready, struc
     UNREACHABLE();
 }
 
+static void epoll_socket_role(struct io *io, struct io_socket *socket, enum io_role role)
+{
+    (void)io;
+    if (role == IO_ROLE_CLIENT || role == IO_ROLE_CLIENT_TLS) {
+        io_make_unsent_limit(socket->fd);
+    }
+}
+
 static void epoll_keepalive_set(struct io *io, uint32_t idle_s)
 {
     epoll_from(io)->keepalive_s = idle_s;
@@ -1015,6 +1023,7 @@ static const struct io_backend epoll_backend = {
     .listen_unix = epoll_listen_unix,
     .connect = epoll_connect,
     .socket_own = epoll_socket_own,
+    .socket_role = epoll_socket_role,
     .socket_detach = epoll_socket_detach,
     .socket_attach = epoll_socket_attach,
     .recv_pause = epoll_recv_pause,

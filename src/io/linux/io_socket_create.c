@@ -8,7 +8,7 @@
 #include <netinet/tcp.h>
 #include <unistd.h>
 
-enum { PROBES = 3 };
+enum { PROBES = 3, UNSENT_BYTES_MAX = 1 << 20 };
 
 static void option_set(int fd, int level, int option, int value)
 {
@@ -25,6 +25,14 @@ void io_make_keepalive(int fd, uint32_t idle_s)
         option_set(fd, IPPROTO_TCP, TCP_KEEPINTVL, idle_s >= PROBES ? (int)idle_s / PROBES : 1);
         option_set(fd, IPPROTO_TCP, TCP_KEEPCNT, PROBES);
     }
+}
+
+/* Linux lets a send buffer grow to 4 MiB.  A few hundred of them exhaust the memory that the
+ * machine allows for TCP, which the links between nodes need too.  This limit leaves out the bytes
+ * in flight, so a distant client is as fast as without it. */
+void io_make_unsent_limit(int fd)
+{
+    option_set(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, UNSENT_BYTES_MAX);
 }
 
 /* Accepted connections inherit these options from their listener, so an accept needs no further

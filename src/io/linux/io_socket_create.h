@@ -16,5 +16,7 @@ int io_make_listener(const struct io_address *address);
  * io_make_keepalive turns the probes off. */
 enum { IO_KEEPALIVE_DEFAULT_S = 300 };
 void io_make_keepalive(int fd, uint32_t idle_s);
+/* Limits what the kernel keeps for a TCP client that does not read.  Call it for the listener. */
+void io_make_unsent_limit(int fd);
 /* Creates a UDP socket that is bound to `address`. */
 int io_make_datagram(const struct io_address *address);

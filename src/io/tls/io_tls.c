@@ -690,8 +690,8 @@ static void tls_socket_own(struct io *io, struct io_socket *socket, void *owner)
 
 static void tls_socket_role(struct io *io, struct io_socket *socket, enum io_role role)
 {
-    (void)io;
     socket->role = role;
+    io_socket_role(io->inner, socket->inner, role);
 }
 
 static struct io_security tls_socket_security(struct io *io, struct io_socket *socket,
