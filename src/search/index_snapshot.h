@@ -31,7 +31,7 @@ struct index_snapshot {
     uint64_t marked;
     /* The owned pin of the index's generation, or NULL until the snapshot is ready. */
     struct index_view *contents;
-    /* True if `keys` overflowed before the snapshot was ready, so `contents` may have later writes. */
+    /* True if `keys` overflowed before the snapshot was ready, so `contents` may be too new. */
     bool has_failed;
 };
 

@@ -14,8 +14,8 @@
  * log, and a snapshot has no flushed entries, so nothing is left to finish after a crash or a
  * change of leader.
  *
- * Until they are swept, flushed entries still count in kv_digests, in the tier's statistics, and in
- * all of kv_stats but `keys`, `volatile_keys` and `expire_ms_sum`.
+ * Until they are swept, flushed entries still count in kv_digests, in the tier's statistics, in
+ * kv_module_types, and in all of kv_stats but `keys`, `volatile_keys` and `expire_ms_sum`.
  */
 #pragma once
 

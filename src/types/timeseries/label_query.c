@@ -119,8 +119,8 @@ const char *label_query_read(uint32_t argc, const struct slice *argv, struct lab
     return ranges_read(words, slice_equal_nocase(argv[0], "ts.mrevrange"), out);
 }
 
-/* With LATEST any series with a rule may be the source of one that matches.  This runs within a write, so it
- * rather says yes than compare many labels. */
+/* With LATEST any series with a rule may be the source of one that matches.  This runs within
+ * a write, so it rather says yes than compare many labels. */
 static bool may_read(const void *context, struct slice, const struct kv_entry *entry)
 {
     enum { COMPARED_BYTES_MAX = 4096 };

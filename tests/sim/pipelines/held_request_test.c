@@ -29,7 +29,7 @@ TEST(once_behind_a_held_multi_is_refused_as_in_any_transaction)
     several_free(&nodes);
 }
 
-TEST(a_held_flush_that_goes_in_steps_is_not_overtaken)
+TEST(a_held_flush_of_many_keys_is_not_overtaken)
 {
     struct several nodes = several_new(2, 3);
     CHECK(begins(ASK(nodes.first, "EVAL",
