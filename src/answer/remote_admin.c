@@ -21,6 +21,7 @@
 
 enum {
     ID_BYTES = 8,
+    STAMP_BYTES = 8,
     /* The interval at which a message that waits for a link, or for room on it, is retried. */
     RETRY_MS = 20,
     /* A command fails if no link to its node comes up within this time. */
@@ -41,6 +42,8 @@ struct question {
     char name[NAME_BYTES];
     struct asker asker;
     uint8_t frame_kind;
+    /* True until remote_admin_stamp_pause has completed the command. */
+    bool awaits_stamp;
     /* The encoded command, kept until it is sent. */
     struct buffer call;
     /* The pieces of a long reply that have arrived. */
@@ -211,11 +214,26 @@ void remote_admin_send(struct asks *asks, const struct ask *ask, uint64_t now_ms
         .until_ms = now_ms + ask->timeout_ms,
         .asker = ask->asker,
         .frame_kind = ask->caller != NULL ? PEER_FRAME_ASK_AS : PEER_FRAME_ASK,
+        .awaits_stamp = ask->follows_own_run && (command->run == client_pause_command ||
+                                                 command->run == client_unpause_command),
         .call = call,
     };
     (void)snprintf(question->name, sizeof(question->name), "%s", ask->name);
     if (!ask->follows_own_run) {
         question_send(asks, question);
+    }
+}
+
+void remote_admin_stamp_pause(struct asks *asks, uint64_t stamp)
+{
+    char bytes[STAMP_BYTES];
+    store_u64(bytes, stamp);
+    for (uint32_t i = 0; i < ASKS_MAX; i++) {
+        struct question *question = &asks->questions[i];
+        if (question->awaits_stamp) {
+            question->awaits_stamp = false;
+            buffer_append(&question->call, bytes, sizeof(bytes));
+        }
     }
 }
 
@@ -340,6 +358,9 @@ static bool question_take(struct asks *asks, const struct peer_event *event,
     command_args_reserve(&asks->args, ask.argc);
     for (uint32_t i = 0; i < ask.argc; i++) {
         asks->args.argv[i] = i == 0 ? name : wire_text(&wire);
+    }
+    if (ask.caller != NULL && wire.left.size == STAMP_BYTES) {
+        ask.pause_stamp = wire_fixed(&wire, STAMP_BYTES);
     }
     if (wire.has_failed || wire.left.size != 0) {
         return false;

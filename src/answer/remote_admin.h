@@ -3,7 +3,8 @@
  * its reply.
  *
  *   ASK      u64 id, the command: its name, the number of its arguments, and those
- *   ASK_AS   u64 id, the caller's user and address, the command; from cluster version 0.4 on
+ *   ASK_AS   u64 id, the caller's user and address, the command; from cluster version 0.4 on.
+ *            From 0.9 on, a CLIENT PAUSE or UNPAUSE of the whole cluster ends with its u64 stamp.
  *   ASKED    u64 id, its reply in RESP3
  *   PIECE    u64 id, the next bytes of a reply above ASK_REPLY_BYTES_MAX, or none at its end; from
  *            cluster version 0.9 on
@@ -63,10 +64,18 @@ struct ask {
     uint32_t timeout_ms;
     /* True if it is sent only by remote_admin_step, behind what this node's own run has sent. */
     bool follows_own_run;
+    /* On the asked node, this is the stamp of a CLIENT PAUSE or UNPAUSE of the whole cluster
+     * (control/clients/cluster_pause.h).  It is 0 for any other command. */
+    uint64_t pause_stamp;
+    /* True on the asked node if it knows a higher stamp than that. */
+    bool is_overtaken;
     /* The reply target.  It is answered exactly once, perhaps before remote_admin_send returns. */
     struct asker asker;
 };
 void remote_admin_send(struct asks *asks, const struct ask *ask, uint64_t now_ms);
+/* Adds the stamp to the copies of the CLIENT PAUSE or UNPAUSE that this node is running for the
+ * whole cluster.  They follow its own run, so they have not been sent yet. */
+void remote_admin_stamp_pause(struct asks *asks, uint64_t stamp);
 /* Returns true if so many more commands can be sent, and still leave room for an operator's command
  * to all nodes. */
 bool remote_admin_has_room(const struct asks *asks, uint32_t count);

@@ -3,6 +3,7 @@
  */
 #include "control/clients/cluster_pause.h"
 
+#include "answer/remote_admin.h"
 #include "base/compare.h"
 #include "base/endian.h"
 #include "control/cluster.h"
@@ -13,6 +14,8 @@
 
 enum { PEER_FRAME_PAUSE = 147, PAUSE_BYTES = 17 };
 enum { FLAG_WRITES_ONLY = 1, FLAG_NEW_LINK = 2 };
+/* The ends of one pause differ between nodes by the time that its frames took, up to about this. */
+enum { TRAVEL_MS = 1000 };
 
 static uint64_t left_ms_of(const struct cluster *cluster)
 {
@@ -29,14 +32,9 @@ static void tell(struct cluster *cluster, uint64_t link, uint8_t flags)
     (void)peers_frame_send(cluster->peers, link, PEER_FRAME_PAUSE, slice_make(body, sizeof(body)));
 }
 
-/* Records a later PAUSE or UNPAUSE, and passes it on.  As on one node, a second pause neither
- * shortens nor weakens the first. */
+/* Records a later PAUSE or UNPAUSE, and passes it on. */
 static void adopt(struct cluster *cluster, struct cluster_pause later)
 {
-    if (later.until_ms != 0 && left_ms_of(cluster) > 0) {
-        later.until_ms = max_u64(later.until_ms, cluster->pause.until_ms);
-        later.writes_only &= cluster->pause.writes_only;
-    }
     cluster->pause = later;
     for (uint32_t i = 0; cluster->asks != NULL && i < cluster->members.count; i++) {
         uint64_t number = cluster->members.items[i].number;
@@ -47,8 +45,17 @@ static void adopt(struct cluster *cluster, struct cluster_pause later)
 void cluster_pause_set(struct cluster *cluster, uint64_t until_ms, bool writes_only)
 {
     uint64_t stamp = max_u64(cluster->shard->now_ms, cluster->pause.stamp + 1);
+    /* As on one node, a second pause neither shortens nor weakens the first.  Only the origin
+     * merges the two, because another node may have missed an UNPAUSE between them. */
+    if (until_ms != 0 && left_ms_of(cluster) > 0) {
+        until_ms = max_u64(until_ms, cluster->pause.until_ms);
+        writes_only &= cluster->pause.writes_only;
+    }
     adopt(cluster, (struct cluster_pause){ stamp, until_ms, writes_only });
     front_pause(cluster->dispatch, until_ms, writes_only);
+    if (cluster->asks != NULL) {
+        remote_admin_stamp_pause(cluster->asks, stamp);
+    }
 }
 
 void cluster_pause_leave(struct cluster *cluster)
@@ -61,8 +68,14 @@ static void take_later(struct cluster *cluster, uint64_t stamp, uint64_t left_ms
 {
     uint64_t until_ms = left_ms > 0 ? cluster->shard->timer_ms + min_u64(left_ms, INT64_MAX) : 0;
     bool writes_only = (flags & FLAG_WRITES_ONLY) != 0;
-    /* The end of the cluster's pause leaves one alone that was only meant for this node. */
-    if (until_ms != 0 || left_ms_of(cluster) > 0) {
+    /* A shorter or weaker pause shows that the one before it was ended.  Without such an end, a
+     * pause that was only meant for this node is left alone. */
+    if (left_ms_of(cluster) > 0 &&
+        (until_ms == 0 || until_ms + TRAVEL_MS < cluster->pause.until_ms ||
+         (writes_only && !cluster->pause.writes_only))) {
+        front_pause(cluster->dispatch, /* until_ms= */ 0, /* writes_only= */ false);
+    }
+    if (until_ms != 0) {
         front_pause(cluster->dispatch, until_ms, writes_only);
     }
     adopt(cluster, (struct cluster_pause){ stamp, until_ms, writes_only });
@@ -76,7 +89,9 @@ bool cluster_pause_on_event(struct cluster *cluster, const struct peer_event *ev
     if (event->channel != PEER_RAFT && event->channel != PEER_CLIENT) {
         return false;
     }
-    if (event->kind == PEER_EVENT_UP && left_ms_of(cluster) > 0) {
+    /* A pause that is over is sent too, so that a node that has restarted stamps its next command
+     * above it, whatever its clock says. */
+    if (event->kind == PEER_EVENT_UP && cluster->pause.stamp != 0) {
         tell(cluster, event->link, FLAG_NEW_LINK);
     }
     if (event->kind != PEER_EVENT_FRAME || event->frame_kind != PEER_FRAME_PAUSE ||

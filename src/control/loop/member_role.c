@@ -115,6 +115,14 @@ static void on_raft_event(struct cluster *cluster, const struct peer_event *even
     }
 }
 
+static void run_asked(void *owner, const struct ask *asked)
+{
+    struct cluster *cluster = owner;
+    struct ask ask = *asked;
+    ask.is_overtaken = ask.pause_stamp != 0 && ask.pause_stamp < cluster->pause.stamp;
+    admin_run_asked(cluster->dispatch, &ask);
+}
+
 static void on_client_event(struct cluster *cluster, const struct peer_event *event)
 {
     if (block_on_peer_event(cluster->dispatch->block, event) ||
@@ -140,8 +148,7 @@ static void on_client_event(struct cluster *cluster, const struct peer_event *ev
         if (event->frame_kind == PEER_FRAME_CATALOG) {
             catalog_peers_on_frame(&cluster->dispatch->front->catalog, event);
         } else if (!census_on_frame(cluster, event) &&
-                   !remote_admin_on_frame(cluster->asks, event, admin_run_asked,
-                                          cluster->dispatch) &&
+                   !remote_admin_on_frame(cluster->asks, event, run_asked, cluster) &&
                    !quorum_on_frame(cluster->quorum, event, cluster_has_asked_around(cluster))) {
             remote_on_frame(cluster->forward, event, cluster->consensus->now_ms);
         }

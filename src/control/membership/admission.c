@@ -53,8 +53,8 @@ struct admission {
     struct join_gate *gate;
     struct join_ask asks[PEER_JOINS_MAX];
     uint32_t asks_count;
-    /* True if this module has paused the clients' writes, and has to end that pause. */
-    bool is_pausing;
+    /* The time until which this module has paused the clients' writes, or 0 if it has not. */
+    uint64_t pause_until_ms;
 };
 
 /* ── states ──────────────────────────────────────────────────────────────────────────────────── */
@@ -431,9 +431,8 @@ static void lone_step(struct cluster *cluster, struct join_ask *ask)
     } else if (!dispatch_is_busy(cluster->dispatch)) {
         ask_move(ask, ASK_FOUNDING);
     } else if (cluster->dispatch->pause_until_ms == 0) {
-        cluster->admission->is_pausing = true;
-        front_pause(cluster->dispatch, cluster->shard->timer_ms + PAUSE_MS,
-                    /* writes_only= */ true);
+        cluster->admission->pause_until_ms = cluster->shard->timer_ms + PAUSE_MS;
+        front_pause(cluster->dispatch, cluster->admission->pause_until_ms, /* writes_only= */ true);
     }
 }
 
@@ -455,10 +454,15 @@ static void ask_step(struct cluster *cluster, struct join_ask *ask)
     }
 }
 
+/* Ends this module's pause, unless a client's pause has been merged into it.  That one then runs
+ * out by itself. */
 static void pause_end(struct cluster *cluster)
 {
-    if (cluster->admission->is_pausing) {
-        cluster->admission->is_pausing = false;
+    uint64_t until_ms = cluster->admission->pause_until_ms;
+    cluster->admission->pause_until_ms = 0;
+    if (until_ms != 0 && until_ms == cluster->dispatch->pause_until_ms &&
+        (cluster->dispatch->holds & HOLD_PAUSE) == 0 &&
+        cluster->pause.until_ms <= cluster->shard->timer_ms) {
         front_pause(cluster->dispatch, 0, false);
     }
 }

@@ -191,6 +191,106 @@ TEST(a_node_that_has_missed_the_end_of_a_pause_does_not_renew_it)
     several_free(&nodes);
 }
 
+static void check_all_paused(const struct several *nodes, const char *actions)
+{
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        bool writes_only = false;
+        struct host *host = nodes->machines[i]->minidb->dispatch.host;
+        uint64_t left_ms = host->pause_left_ms(host, &writes_only);
+        CHECK(begins(left_ms == 0 ? "none" : writes_only ? "write" : "all", actions));
+    }
+}
+
+TEST(a_command_that_arrives_late_does_not_undo_a_later_one)
+{
+    static const char pause[] = "CLIENT PAUSE 600000 WRITE\r\n", unpause[] = "CLIENT UNPAUSE\r\n";
+    static const struct {
+        const char *late, *later, *reply, *actions;
+    } scenes[] = {
+        { pause, unpause, unconfirmed, "none" },
+        { unpause, pause, unconfirmed, "write" },
+        { pause, pause, "+OK", "write" },
+        { unpause, unpause, "+OK", "none" },
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(scenes); i++) {
+        struct several nodes = several_new(1, 3);
+        forbid_relays(&nodes);
+        sim_net_clog(nodes.world, nodes.first->node, nodes.second->node, SECOND / 5);
+        send_text(nodes.first, scenes[i].late);
+        CHECK_EQ(strlen(answers(nodes.first, 50)), 0);
+        send_text(nodes.leader, scenes[i].later);
+        CHECK(begins(answers(nodes.leader, 50), "+OK"));
+        const char *reply = answers(nodes.first, 2000);
+        check_all_paused(&nodes, scenes[i].actions);
+        CHECK(begins(reply, scenes[i].reply));
+        several_free(&nodes);
+    }
+}
+
+TEST(a_node_that_has_restarted_pauses_above_a_stamp_that_is_ahead_of_its_clock)
+{
+    struct several nodes = several_new(1, 3);
+    sim_node_wall_step(nodes.second->node, 1900);
+    CHECK(begins(ASK(nodes.second, "CLIENT", "UNPAUSE"), "+OK"));
+    stop(nodes.first);
+    start(nodes.first);
+    wait_ms(&nodes, 1200);
+    CHECK(nodes.first->minidb->shard.now_ms < nodes.second->minidb->cluster.pause.stamp);
+    CHECK(begins(ASK(nodes.first, "CLIENT", "PAUSE", "600000", "WRITE"), "+OK"));
+    wait_ms(&nodes, 100);
+    check_all_paused(&nodes, "write");
+    several_free(&nodes);
+}
+
+TEST(admission_leaves_the_pause_of_a_client_alone)
+{
+    static const char *const reaches[] = { "cluster", "node" };
+    for (size_t i = 0; i < ARRAY_COUNT(reaches); i++) {
+        struct sim_options calm = sim_options_calm();
+        struct sim_world *world = sim_world_new(1, &calm);
+        struct machine *founder =
+            member_start(world, 1, (const char *const[]){ "client-list", reaches[i], NULL });
+        wait_at(founder, 5000);
+        reconnect(founder);
+        /* Writes that wait for a slow disk make admission pause the clients. */
+        struct sim_client *writer = sim_client_connect(world, founder->node, PORT, NULL);
+        sim_world_options(world)->sync_ns = SECOND / 5;
+        wait_at(founder, 10);
+        CHECK(sim_client_send(writer, slice_from("INCR k\r\n")) > 0);
+        struct machine *joiner = member_start(world, 2, (const char *const[]){ NULL });
+        for (uint32_t ms = 0; ms < 10000 && founder->minidb->dispatch.pause_until_ms == 0; ms++) {
+            (void)sim_client_send(writer, slice_from("INCR k\r\n"));
+            wait_at(founder, 1);
+        }
+        CHECK(founder->minidb->dispatch.pause_until_ms != 0);
+        CHECK(begins(ASK(founder, "CLIENT", "PAUSE", "600000", "WRITE"), "+OK"));
+        sim_world_options(world)->sync_ns = calm.sync_ns;
+        wait_at(founder, 20000);
+        CHECK(founder->minidb->dispatch.pause_until_ms != 0);
+        CHECK_EQ(joiner->minidb->dispatch.pause_until_ms != 0, i == 0);
+        sim_client_close(writer);
+        machine_remove(joiner);
+        machine_free(founder);
+    }
+}
+
+TEST(a_node_that_has_missed_the_end_of_a_pause_does_not_merge_it_with_the_next)
+{
+    struct several nodes = several_new(1, 3);
+    CHECK(begins(ASK(nodes.first, "CLIENT", "PAUSE", "600000"), "+OK"));
+    cut_off(&nodes, nodes.first);
+    wait_ms(&nodes, DEAD_MS);
+    CHECK(begins(ASK(nodes.second, "CLIENT", "UNPAUSE"), "+OK"));
+    CHECK(begins(ASK(nodes.second, "CLIENT", "PAUSE", "10000", "WRITE"), "+OK"));
+    CHECK(begins(ASK(nodes.leader, "CLIENT", "PAUSE", "1", "WRITE"), "+OK"));
+    sim_net_heal(nodes.world);
+    wait_ms(&nodes, 5000);
+    check_all_paused(&nodes, "write");
+    wait_ms(&nodes, 6000);
+    check_all_paused(&nodes, "none");
+    several_free(&nodes);
+}
+
 /* Returns how many clients `first` lists, and checks whether its pause reaches `second`. */
 static uint32_t check_reach(const struct several *nodes, bool is_whole)
 {

@@ -13,8 +13,13 @@
 #include "io/io.h"
 #include "request/exec/admin/admin_internal.h"
 #include "request/exec/forward/forward.h"
+#include "services/admin/client_arguments.h"
 #include "services/admin/client_reach.h"
 #include "services/audit/audit.h"
+#include "services/host/host.h"
+
+/* Pauses that were sent to several nodes at once end within this time of each other. */
+enum { SAME_PAUSE_MS = 1000 };
 
 struct command_ctx admin_context(struct dispatch *dispatch, const struct request *request,
                                  struct reply *reply)
@@ -168,6 +173,27 @@ enum outcome admin_run(struct dispatch *dispatch, struct request *request)
     return OUTCOME_DONE;
 }
 
+/* Returns true if a CLIENT PAUSE or UNPAUSE that a later one has overtaken asks for what holds
+ * anyway, so that its run only confirms that.  Returns false after replying with an error. */
+static bool overtaken_pause_agrees(struct command_ctx *ctx)
+{
+    bool writes_only = false;
+    uint64_t left_ms = ctx->host->pause_left_ms(ctx->host, &writes_only);
+    bool agrees = left_ms == 0;
+    if (ctx->command->run == client_pause_command) {
+        struct client_pause pause;
+        if (!client_pause_parse(ctx, &pause)) {
+            return false;
+        }
+        agrees = left_ms > 0 && left_ms + SAME_PAUSE_MS >= pause.timeout_ms &&
+                 (pause.writes_only || !writes_only);
+    }
+    if (!agrees) {
+        reply_error(ctx->reply, "ERR a later CLIENT PAUSE or UNPAUSE has overtaken it");
+    }
+    return agrees;
+}
+
 void admin_run_asked(void *owner, const struct ask *ask)
 {
     struct dispatch *dispatch = owner;
@@ -183,7 +209,7 @@ void admin_run_asked(void *owner, const struct ask *ask)
     struct command_ctx ctx = admin_context(dispatch, &request, &capture);
     ctx.caller = ask->caller;
     dispatch->commands_processed++;
-    if (!on_admits(&ctx)) {
+    if (!on_admits(&ctx) || (ask->is_overtaken && !overtaken_pause_agrees(&ctx))) {
         reject_captured(dispatch, &request);
     } else if (run_captured(dispatch, &request, &ctx) == OUTCOME_REPLAN) {
         forward_pass_on(dispatch, &request);
