@@ -80,12 +80,12 @@ struct slot {
     size_t after;            /* bytes of `later` that follow this answer */
     size_t request_bytes;    /* conn_weigh */
     uint32_t reserved_bytes; /* of the connection's window (conn_reply_flow_control.c) */
-    uint32_t expected_bytes; /* of the server's budget (conn_reply_budget.c) */
+    uint32_t expected_bytes; /* of the server's pool, if is_pooled */
+    uint32_t charged_bytes;  /* of the server's budget (conn_reply_budget.c) */
     enum protocol protocol;  /* of the time of the request: HELLO may have come behind it */
     bool is_answered;
-    bool is_silent;     /* CLIENT REPLY OFF: the answer is dropped */
-    bool is_pooled;     /* expected_bytes counts for the server's pool too */
-    bool is_unmeasured; /* The connection had had no reply to estimate this one by. */
+    bool is_silent; /* CLIENT REPLY OFF: the answer is dropped */
+    bool is_pooled; /* expected_bytes counts for the server's pool too */
 };
 
 /* A malformed request is answered when its turn comes: behind the requests that are in hand. */
@@ -237,8 +237,10 @@ struct reply_budget {
     uint64_t reserved_bytes;
     /* The expected size of all deferred replies, and the part of it that counts as stuck. */
     uint64_t awaited_bytes, excused_bytes;
-    /* The expected size of the replies that have arrived since the last tick. */
+    /* The real size of the replies that have arrived since the last tick. */
     uint64_t arrived_bytes;
+    /* The expected size of the replies that connections from the line have deferred since then. */
+    uint64_t moved_bytes;
     /* The connections that wait for the budget, in order of arrival. */
     struct conn_list line;
     /* The connection that has left the line last in this turn.  It may be freed already. */
@@ -382,9 +384,10 @@ void server_turn_end(struct server *server);
 
 /* ── conn_reply_budget.c ─────────────────────────────────────────────────────────────────────── */
 
-/* These count a deferred reply that has a reservation, from when it is made until it arrives. */
-void budget_take(struct server *server, const struct slot *slot);
-void budget_return(struct server *server, const struct slot *slot);
+/* These count a deferred reply that has a reservation, from when it is made until it arrives.
+ * `bytes` is first its expected size, and then its real one. */
+void budget_take(const struct conn *conn, struct slot *slot, uint32_t bytes);
+void budget_return(struct server *server, const struct slot *slot, uint32_t bytes);
 void budget_tick(struct server *server);
 /* Takes the connection out of the line for the budget, if it is in it. */
 void budget_line_leave(struct conn *conn);

@@ -14,7 +14,8 @@
  *
  * Then a connection waits in a line if its next reply is long, or if it has many replies already.
  * A new connection first waits for the reply that shows how long its replies are.  The request
- * stays unread, and so cannot time out.  All other requests pass.
+ * stays unread, and so cannot time out.  All other requests pass.  Those could keep the budget
+ * spent for ever, so the line may begin TURN_BYTES in each tick, however much is under way.
  *
  * Read next: request/common/reply_flow_control.h.
  */
@@ -39,30 +40,43 @@ static bool awaits_too_much(const struct server *server)
            bytes >= min_u64(server_pool_bytes(server), AWAITED_BYTES_MAX);
 }
 
-static bool is_spent(const struct server *server)
+/* Returns true if the budget is spent, for the line or else for connections that are not in it. */
+static bool is_spent(const struct server *server, bool is_for_line)
 {
     const struct reply_budget *budget = &server->budget;
     return server->stats.output_buffer_bytes + budget->reserved_bytes >=
                budget->output_before_bytes + TURN_BYTES ||
-           awaits_too_much(server);
+           (awaits_too_much(server) && (!is_for_line || budget->moved_bytes >= TURN_BYTES));
 }
 
-static uint64_t bytes_of(const struct slot *slot)
+static void charge(const struct conn *conn, struct slot *slot, uint32_t bytes)
 {
-    return slot->expected_bytes + (slot->is_unmeasured ? UNMEASURED_BYTES : 0);
+    struct reply_budget *budget = &conn->server->budget;
+    slot->charged_bytes += bytes;
+    budget->reserved_bytes += bytes;
+    budget->awaited_bytes += bytes;
+    budget->moved_bytes += conn == budget->served ? bytes : 0;
 }
 
-void budget_take(struct server *server, const struct slot *slot)
+void budget_take(const struct conn *conn, struct slot *slot, uint32_t bytes)
 {
-    server->budget.reserved_bytes += bytes_of(slot);
-    server->budget.awaited_bytes += bytes_of(slot);
+    slot->charged_bytes = 0;
+    charge(conn, slot, bytes + (conn->recent_count == 0 ? UNMEASURED_BYTES : 0));
 }
 
-void budget_return(struct server *server, const struct slot *slot)
+void conn_charge_guess(struct conn *conn, uint64_t value_bytes)
+{
+    struct slot *slot = &conn->slots[(conn->slots_tail - 1) & (conn->slots_capacity - 1)];
+    if (value_bytes >= FEW_BYTES && slot->expected_bytes > slot->charged_bytes) {
+        charge(conn, slot, slot->expected_bytes - slot->charged_bytes);
+    }
+}
+
+void budget_return(struct server *server, const struct slot *slot, uint32_t bytes)
 {
     struct reply_budget *budget = &server->budget;
-    budget->awaited_bytes -= bytes_of(slot);
-    budget->arrived_bytes += bytes_of(slot);
+    budget->awaited_bytes -= slot->charged_bytes;
+    budget->arrived_bytes += bytes;
     budget->excused_bytes = min_u64(budget->excused_bytes, budget->awaited_bytes);
 }
 
@@ -75,13 +89,15 @@ void budget_tick(struct server *server)
         budget->excused_bytes -= min_u64(budget->excused_bytes, TURN_BYTES);
     }
     budget->arrived_bytes = 0;
+    budget->moved_bytes = 0;
 }
 
 bool conn_lacks_budget(const struct conn *conn)
 {
     const struct server *server = conn->server;
-    return UNLIKELY(is_spent(server)) ||
-           (UNLIKELY(server->budget.line.first != NULL) && conn != server->budget.served);
+    bool is_served = conn == server->budget.served;
+    return UNLIKELY(is_spent(server, /* is_for_line= */ is_served)) ||
+           (UNLIKELY(server->budget.line.first != NULL) && !is_served);
 }
 
 bool conn_awaits_budget(struct conn *conn, uint64_t bytes, bool is_guess)
@@ -114,7 +130,8 @@ void budget_line_leave(struct conn *conn)
 
 bool budget_line_may_move(const struct server *server)
 {
-    return UNLIKELY(server->budget.line.first != NULL) && !is_spent(server);
+    return UNLIKELY(server->budget.line.first != NULL) &&
+           !is_spent(server, /* is_for_line= */ true);
 }
 
 void budget_line_move(struct server *server)

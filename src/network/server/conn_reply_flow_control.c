@@ -87,8 +87,9 @@ static void reserve(struct conn *conn, uint64_t bytes, bool is_guess, bool must_
     uint32_t mean = (conn->recent_bytes + imagined) / (conn->recent_count + 1) + 1;
     uint32_t expected = bytes > mean ? at_most_a_window(bytes) : mean;
     slot->expected_bytes = expected;
-    slot->is_unmeasured = conn->recent_count == 0;
-    budget_take(server, slot);
+    /* The budget leaves out the imaginary reply, which is no reason to wait in its line either. */
+    uint32_t usual = conn->recent_bytes / (conn->recent_count + 1);
+    budget_take(conn, slot, bytes > usual ? at_most_a_window(bytes) : usual);
     if (conn->info.owed > 1) {
         slot->is_pooled = true;
         server->pooled_bytes += expected;
@@ -121,9 +122,9 @@ void conn_window_release(struct conn *conn, const struct slot *slot, const struc
     struct server *server = conn->server;
     conn->reserved_bytes -= slot->reserved_bytes;
     server->pooled_bytes -= slot->is_pooled ? slot->expected_bytes : 0;
-    budget_return(server, slot);
-    conn->recent_bytes +=
-        at_most_a_window(LIKELY(reply->gaps == NULL) ? reply_size(reply) : UINT64_MAX);
+    uint32_t bytes = at_most_a_window(LIKELY(reply->gaps == NULL) ? reply_size(reply) : UINT64_MAX);
+    budget_return(server, slot, bytes);
+    conn->recent_bytes += bytes;
     conn->recent_count += 1;
     if (UNLIKELY(conn->recent_bytes > RECENT_BYTES_MAX || conn->recent_count > RECENT_COUNT_MAX)) {
         conn->recent_bytes /= 2;

@@ -19,6 +19,9 @@ bool conn_is_probing(const struct conn *conn);
  * does not pause the connection for reaching a new pipeline depth. */
 void conn_reserve_bounded(struct conn *conn, uint64_t bytes);
 
+/* Follows a conn_reserve whose reply is an unknown part of a value of `value_bytes`.  If that value
+ * is long, the budget counts the whole guess. */
+void conn_charge_guess(struct conn *conn, uint64_t value_bytes);
 /* Returns true if the node begins no further long reply of this connection for now. */
 bool conn_lacks_budget(const struct conn *conn);
 /* Suspends a connection that lacks budget until its turn comes, and returns true.  Returns false

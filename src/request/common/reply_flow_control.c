@@ -58,6 +58,10 @@ void replies_reserve(const struct dispatch *dispatch, const struct request *requ
     } else {
         conn_reserve(conn, forecast.bytes, forecast.is_guess);
     }
+    if (forecast.is_guess && request->place.is_known) {
+        conn_charge_guess(conn,
+                          forecast_value_bytes(shard, request->place.partition, request->argv[1]));
+    }
     if (UNLIKELY(forecast.bytes > LOGGED_ANSWER_BYTES_MAX) && is_read_of_other(dispatch, request)) {
         request_note_unlogged(request);
     }

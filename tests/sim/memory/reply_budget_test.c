@@ -4,6 +4,8 @@
  */
 #include "support/small_cluster.h"
 
+#include "network/server/conn.h"
+
 enum { LONG_BYTES = 200000, CLIENTS = 200, TURN_BYTES_MAX = 32 << 20 };
 
 struct crowd {
@@ -124,6 +126,61 @@ TEST(requests_that_get_no_answer_hold_up_no_short_reply_and_a_long_one_briefly)
     send_text(nodes.first, "GET {k}long ANY\r\n");
     CHECK(begins(answers(nodes.first, 1000), "$200000"));
     CHECK_EQ(crowd_read(&crowd), 0);
+    crowd_free(&crowd);
+    several_free(&nodes);
+}
+
+TEST(new_clients_of_an_unreachable_group_hold_up_no_long_reply_of_another)
+{
+    struct several nodes = several_with(3, 4, (const char *const[]){ "groups", "auto", NULL });
+    struct machine *at = nodes.outsider;
+    const struct shard *shard = &at->minidb->shard;
+    char key[16], line[32];
+    for (uint32_t i = 0, is_held = false; !is_held; i++) {
+        (void)snprintf(key, sizeof(key), "long%u", i);
+        uint32_t partition = keyspace_partition(&shard->keyspace, slice_from(key));
+        is_held = !consensus_replica(shard->consensus, partition)->is_vacant;
+    }
+    (void)snprintf(line, sizeof(line), "GET %s ANY\r\n", key);
+    CHECK_EQ(number_of(ASK(at, "SETRANGE", key, "199999", "x")), LONG_BYTES);
+    wait_ms(&nodes, 100);
+    cut_off(&nodes, at);
+    struct crowd crowd = crowd_new(at, "GET {k}none\r\n");
+    wait_ms(&nodes, 5);
+    send_text(at, line);
+    CHECK(begins(answers(at, 20), "$200000"));
+    CHECK_EQ(crowd_read(&crowd), 0);
+
+    /* The short errors are not taken for a flow of long replies. */
+    uint64_t most = 0;
+    for (uint32_t i = 0; i < 8000; i++) {
+        wait_ms(&nodes, 1);
+        uint64_t arrived = at->minidb->server->budget.arrived_bytes;
+        most = arrived > most ? arrived : most;
+    }
+    CHECK(crowd_read(&crowd) > 0);
+    CHECK(most < CLIENTS * 1000);
+    crowd_free(&crowd);
+    several_free(&nodes);
+}
+
+/* The added bytes stand for more unanswered requests than the ticks can excuse. */
+TEST(the_line_moves_at_its_pace_however_much_is_awaited)
+{
+    enum { STUCK_BYTES = 1 << 30 };
+    struct several nodes = with_value(4, LONG_BYTES);
+    struct reply_budget *budget = &nodes.first->minidb->server->budget;
+    uint64_t wanted = CLIENTS * (LONG_BYTES + strlen("$200000\r\n\r\n")), received = 0;
+    budget->awaited_bytes += STUCK_BYTES;
+    struct crowd crowd = crowd_new(nodes.first, "GETEX {k}long PERSIST\r\n");
+    for (uint32_t ms = 0; ms < 2000 && received < wanted; ms += 10) {
+        wait_ms(&nodes, 10);
+        received += crowd_read(&crowd);
+        CHECK(ms > 200 || received < wanted / 2);
+    }
+    CHECK_EQ(received, wanted);
+    budget->awaited_bytes -= STUCK_BYTES;
+    budget->excused_bytes = 0;
     crowd_free(&crowd);
     several_free(&nodes);
 }
