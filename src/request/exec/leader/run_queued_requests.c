@@ -626,6 +626,22 @@ static void run(struct dispatch *dispatch, struct replica *replica, struct reque
 
 /* ── the event loop ──────────────────────────────────────────────────────────────────────────── */
 
+/* Returns the error for a request that has waited in the queue until its deadline. */
+static const char *expiry_error(const struct dispatch *dispatch, const struct request_queue *queue,
+                                const struct queued *item)
+{
+    if (item->is_locked && locks_may_exist(dispatch->shard) && queue->rest == NULL) {
+        return "NOQUORUM a transaction across groups has kept one of its keys locked; the request "
+               "was not carried out";
+    }
+    if (item->lacks_credit) {
+        return "NOQUORUM the leader's earlier replies to this node were not delivered in time; "
+               "the request was not carried out";
+    }
+    return "NOQUORUM the writes before it were not acknowledged in time; the request was not "
+           "carried out";
+}
+
 static bool expire(struct dispatch *dispatch, struct request_queue *queue)
 {
     for (struct queued *item = queue->first;
@@ -633,12 +649,7 @@ static bool expire(struct dispatch *dispatch, struct request_queue *queue)
          request_deadline_ms(dispatch->shard, item->request) <= dispatch->shard->timer_ms;
          item = item->next) {
         if (!leader_answer_again(dispatch, item->request)) {
-            request_fail(dispatch, item->request,
-                         item->is_locked && locks_may_exist(dispatch->shard) && queue->rest == NULL
-                             ? "NOQUORUM a transaction across groups has kept one of its "
-                               "keys locked; the request was not carried out"
-                             : "NOQUORUM the writes before it were not acknowledged in "
-                               "time; the request was not carried out");
+            request_fail(dispatch, item->request, expiry_error(dispatch, queue, item));
         }
         queued_move(queue, item, QUEUED_GIVEN_UP);
     }
