@@ -25,6 +25,8 @@ bool many_keys_admit(struct dispatch *dispatch, struct request *request, struct 
         return true;
     }
     if ((plan->flags & TXN_SPANS) == 0) {
+        /* Alone, it only waits at the coordinator for its turn, and then goes directly to its
+         * group (launch_next).  So it needs no records of its keys. */
         plan->flags |= TXN_IS_ALONE;
         return true;
     }
@@ -32,7 +34,7 @@ bool many_keys_admit(struct dispatch *dispatch, struct request *request, struct 
     if (limit_bytes != 0 && bytes > limit_bytes) {
         request_rejectf(dispatch, request,
                         "ERR the request has too many keys: it needs %" PRIu64
-                        " MiB, and 'maxmemory-clients' allows %" PRIu64
+                        " MiB, and clients may now hold %" PRIu64
                         "; send fewer at once (nothing was written)",
                         (bytes >> 20) + 1, limit_bytes >> 20);
         return false;

@@ -4,6 +4,17 @@
  */
 #include "support/small_cluster.h"
 
+#include "request/exec/txn/txn.h"
+
+static void send_all(struct machine *machine, const struct buffer *out)
+{
+    machine->answer.size = 0;
+    for (size_t sent = 0, tries = 0; sent < out->size && tries < 100000; tries++) {
+        pass(machine, SECOND / 10000, /* until_answer= */ false);
+        sent += sim_client_send(machine->client, slice_make(out->data + sent, out->size - sent));
+    }
+}
+
 /* Sends the words of `head`, and then `count` keys with so many digits, each followed by `value`
  * unless that is NULL.  The first key is "000...". */
 static void send_keys(struct machine *machine, const char *head, uint32_t count, int digits,
@@ -24,11 +35,7 @@ static void send_keys(struct machine *machine, const char *head, uint32_t count,
             buffer_printf(&out, "$%zu\r\n%s\r\n", strlen(value), value);
         }
     }
-    machine->answer.size = 0;
-    for (size_t sent = 0, tries = 0; sent < out.size && tries < 100000; tries++) {
-        pass(machine, SECOND / 10000, /* until_answer= */ false);
-        sent += sim_client_send(machine->client, slice_make(out.data + sent, out.size - sent));
-    }
+    send_all(machine, &out);
     buffer_free(&words);
     buffer_free(&out);
 }
@@ -102,6 +109,49 @@ TEST(keys_across_groups_count_as_memory_of_clients)
     CHECK_EQ(number_of(answer_of(asked)), 1);
     CHECK(most > 10000 * 256);
     CHECK_EQ(stats->waiting_bytes, 0);
+    several_free(&nodes);
+}
+
+/* Appends an MGET of so many keys from all partitions of the first group. */
+static void append_read_of_group(struct buffer *out, const struct shard *shard, uint32_t count)
+{
+    buffer_printf(out, "*%u\r\n$4\r\nMGET\r\n", count + 1);
+    for (uint32_t i = 0; count > 0; i++) {
+        char key[16];
+        int size = snprintf(key, sizeof(key), "%u", i);
+        if (keyspace_partition(&shard->keyspace, slice_from(key)) >> shard->consensus->shift == 0) {
+            buffer_printf(out, "$%d\r\n%s\r\n", size, key);
+            count--;
+        }
+    }
+}
+
+/* In a transaction, these keys would take more memory than clients may hold. */
+TEST(a_pipelined_read_of_one_group_runs_in_no_transaction)
+{
+    enum { KEYS = 20000 };
+    struct several nodes = several_with(
+        3, 3, (const char *const[]){ "groups", "4", "maxmemory-clients", "4mb", NULL });
+    struct machine *asked = nodes.first;
+    const struct shard *shard = &asked->minidb->shard;
+    char key[16];
+    uint32_t number = 0;
+    do {
+        (void)snprintf(key, sizeof(key), "other%u", number++);
+    } while (keyspace_partition(&shard->keyspace, slice_from(key)) >> shard->consensus->shift == 0);
+    struct buffer out = { 0 };
+    for (uint32_t i = 0; i < 2; i++) {
+        append_read_of_group(&out, shard, KEYS);
+        buffer_printf(&out, "INCR %s\r\n", key);
+    }
+    const struct txn_stats *stats = txns_stats(asked->minidb->dispatch.txns);
+    struct txn_stats before = *stats;
+    send_all(asked, &out);
+    pass(asked, SECOND, /* until_answer= */ false);
+    CHECK_EQ(asked->answer.size, 2 * (strlen("*20000\r\n:1\r\n") + KEYS * strlen("$-1\r\n")));
+    CHECK_EQ(stats->rounds, before.rounds);
+    CHECK_EQ(stats->runs, before.runs);
+    buffer_free(&out);
     several_free(&nodes);
 }
 
