@@ -123,24 +123,26 @@ struct conn {
     struct conn_link links[CONN_LISTS];
     struct conn *next_in_bucket; /* in server->buckets */
 
-    bool is_json;
-    bool is_in_pass;
-    bool may_have_more; /* the last conn_next_request found one */
-    bool is_borrowing;  /* what this pass reads is lent by the io */
-    bool is_dirty;      /* in server->dirty */
-    bool is_resumable;  /* in server->resumable */
-    bool is_blocked;    /* not read until it has drained or the hold ends */
-    bool is_paused;     /* the io receives nothing for it */
-    bool is_suspended;  /* in server->suspended */
-    bool is_ended, is_closing;
-    bool is_operator;          /* it has run an admin command from the reserve */
-    bool is_dropped;           /* conn_drop */
-    bool is_send_blocked;      /* IO_EVENT_SEND_READY will come */
-    bool is_clogged;           /* in server->clogged */
-    bool is_shut_down;         /* conn_may_close; active_ms then says since when */
-    bool sends_first;          /* takes no answers: it may be sending everything before it reads */
-    bool awaits_turn;          /* in server->growing, and not received for */
-    uint16_t silent_ticks;     /* of a clogged one: housekeepings since it took something */
+    /* These flags are bits, so that a connection stays within a size class of the allocator. */
+    bool is_json : 1;
+    bool is_in_pass : 1;
+    bool may_have_more : 1; /* the last conn_next_request found one */
+    bool is_borrowing : 1;  /* what this pass reads is lent by the io */
+    bool is_dirty : 1;      /* in server->dirty */
+    bool is_resumable : 1;  /* in server->resumable */
+    bool is_blocked : 1;    /* not read until it has drained or the hold ends */
+    bool is_paused : 1;     /* the io receives nothing for it */
+    bool is_suspended : 1;  /* in server->suspended */
+    bool is_ended : 1, is_closing : 1;
+    bool is_operator : 1;      /* it has run an admin command from the reserve */
+    bool is_dropped : 1;       /* conn_drop */
+    bool is_send_blocked : 1;  /* IO_EVENT_SEND_READY will come */
+    bool is_clogged : 1;       /* in server->clogged */
+    bool is_shut_down : 1;     /* conn_may_close; active_ms then says since when */
+    bool sends_first : 1;      /* takes no answers: it may be sending everything before it reads */
+    bool awaits_turn : 1;      /* in server->growing, and not received for */
+    bool awaits_budget : 1;    /* in server->budget.line */
+    uint8_t silent_ticks;      /* of a clogged one: housekeepings since it took something */
     uint32_t counted_rounding; /* its part of the server's */
     const char *overrun_of;    /* the limit for which it was; NULL: for none */
 
@@ -154,7 +156,6 @@ struct conn {
     uint32_t in_hand;           /* requests handed out and not yet answered or deferred */
     enum malformed malformed;   /* what the parser's error text is about */
     bool has_yielded;           /* It is in server->yielded, and so is not resumable. */
-    bool awaits_budget;         /* It is in server->budget.line. */
     uint16_t yields_for;        /* Nothing is taken until so many more answers have come. */
     struct slice malformed_id;  /* JSON id to echo; lies in the arena */
     union {
