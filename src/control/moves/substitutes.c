@@ -13,38 +13,6 @@
 #include "replication/consensus.h"
 #include "sharding/migration.h"
 
-/* Returns true if the cluster no longer waits for this voter's disk to come back. */
-static bool is_lost(const struct cluster *cluster, uint64_t node, uint64_t incarnation)
-{
-    const struct member *member = members_find(&cluster->members, node);
-    return member == NULL || member->state == MEMBER_DOWN || member->incarnation != incarnation;
-}
-
-bool substitute_is_sought(struct cluster *cluster, const struct replica *replica)
-{
-    const struct placement *placement = &cluster_targets(cluster)->placement;
-    const struct raft_config *config = cluster_group_config(cluster, replica);
-    if (config == NULL || cluster->members.is_forced ||
-        !feature_is_on(cluster->meta.cluster_version, FEATURE_SUBSTITUTES)) {
-        return false;
-    }
-    uint32_t kept = 0;
-    for (uint32_t i = 0; i < config->members_count; i++) {
-        const struct raft_member *member = &config->members[i];
-        kept += (member->roles & RAFT_VOTER) != 0 &&
-                member->node != cluster->consensus->options.node &&
-                !is_lost(cluster, member->node, member->incarnation);
-    }
-    bool is_refused = false;
-    for (uint32_t r = 0; kept < placement->replicas_count && r < placement->replicas_count; r++) {
-        uint64_t node = placement->nodes[placement->replicas[replica->first][r]];
-        is_refused |= intake_verdict_of(cluster, node, replica->group) == INTAKE_REFUSED;
-    }
-    return is_refused;
-}
-
-/* ── the leader's choice ─────────────────────────────────────────────────────────────────────── */
-
 static struct migration_node *node_of(struct migration *migration, const struct member *member)
 {
     for (uint32_t i = 0; i < migration->count; i++) {
@@ -58,7 +26,7 @@ static struct migration_node *node_of(struct migration *migration, const struct 
 
 static bool will_vote(const struct cluster *cluster, const struct migration_node *node)
 {
-    return node->should_vote && !is_lost(cluster, node->node, node->incarnation);
+    return node->should_vote && !intake_voter_is_lost(cluster, node->node, node->incarnation);
 }
 
 static uint32_t voters_in_zone(const struct cluster *cluster, const struct migration *migration,

@@ -15,8 +15,6 @@ struct cluster;
 struct migration;
 struct replica;
 
-/* Returns true if a node refuses the group, and it lacks a voter unless this node becomes one. */
-bool substitute_is_sought(struct cluster *cluster, const struct replica *replica);
 /* Adds substitutes to the goal of a migration that was narrowed, for the voters that it lacks or
  * that are down. */
 void substitutes_add(struct cluster *cluster, const struct replica *replica,

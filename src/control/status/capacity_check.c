@@ -10,7 +10,6 @@
 #include "control/cluster.h"
 #include "control/health/capacity_reports.h"
 #include "control/health/liveness.h"
-#include "control/moves/substitutes.h"
 #include "io/log.h"
 #include "replication/consensus.h"
 #include "replication/leader_hints.h"
@@ -164,6 +163,37 @@ static struct arrival offer_of(const struct cluster *cluster, const struct repli
 static bool is_offer(const struct arrival *arrival)
 {
     return arrival->urgency >= URGENCY_SUBSTITUTING;
+}
+
+bool intake_voter_is_lost(const struct cluster *cluster, uint64_t node, uint64_t incarnation)
+{
+    const struct member *member = members_find(&cluster->members, node);
+    return member == NULL || member->state == MEMBER_DOWN || member->incarnation != incarnation;
+}
+
+/* Returns true if a node refuses the group, and it lacks a voter unless this node becomes one
+ * (moves/substitutes.h). */
+static bool substitute_is_sought(struct cluster *cluster, const struct replica *replica)
+{
+    const struct placement *placement = &cluster_targets(cluster)->placement;
+    const struct raft_config *config = cluster_group_config(cluster, replica);
+    if (config == NULL || cluster->members.is_forced ||
+        !feature_is_on(cluster->meta.cluster_version, FEATURE_SUBSTITUTES)) {
+        return false;
+    }
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < config->members_count; i++) {
+        const struct raft_member *member = &config->members[i];
+        kept += (member->roles & RAFT_VOTER) != 0 &&
+                member->node != cluster->consensus->options.node &&
+                !intake_voter_is_lost(cluster, member->node, member->incarnation);
+    }
+    bool is_refused = false;
+    for (uint32_t r = 0; kept < placement->replicas_count && r < placement->replicas_count; r++) {
+        uint64_t node = placement->nodes[placement->replicas[replica->first][r]];
+        is_refused |= intake_verdict_of(cluster, node, replica->group) == INTAKE_REFUSED;
+    }
+    return is_refused;
 }
 
 static void inventory_make(struct cluster *cluster, struct inventory *out)
