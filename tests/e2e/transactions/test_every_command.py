@@ -187,9 +187,7 @@ class Groups(harness.TestCase):
             self.assertIsInstance(replies[-1], list, name)
             are_good += [not isinstance(reply, wire.Error) for reply in replies[-1][1:]]
             never_good += [] if any(are_good) else [name]
-        # With several groups, a script or a transaction that writes cannot query by labels.
-        self.assertEqual(never_good, ["ts.mget", "ts.mrange", "ts.mrevrange", "ts.queryindex"],
-                         "any others need their arguments in BY_HAND")
+        self.assertEqual(never_good, [], "these need their arguments in BY_HAND")
         self.assertEqual([node.command("PING") for node in self.nodes.nodes], ["PONG"] * 3)
 
 

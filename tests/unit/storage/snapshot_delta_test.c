@@ -88,7 +88,12 @@ static bool are_equal(struct kv *a, struct kv *b)
     for (size_t i = 0; i < 2; i++) {
         uint32_t entries = 0;
         struct kv_view *view = kv_view_begin(i == 0 ? a : b);
-        CHECK(!snapshot_block_fill(view, UINT32_MAX, SIZE_MAX, &bytes[i], &entries));
+        bool has_more = true;
+        /* The first steps may only sweep what was flushed. */
+        for (uint32_t step = 0; has_more && step < 100; step++) {
+            has_more = snapshot_block_fill(view, UINT32_MAX, SIZE_MAX, &bytes[i], &entries);
+        }
+        CHECK(!has_more);
         kv_view_end(view);
     }
     bool is_equal = slice_equal(buffer_slice(&bytes[0]), buffer_slice(&bytes[1]));
