@@ -31,6 +31,8 @@ enum {
     FEW_BYTES = 16 << 10,
     /* Forecasts leave out values up to this size, so a connection's first replies count it. */
     UNMEASURED_BYTES = 4 << 10,
+    /* Only so many do, or one new connection could spend the budget on replies of a few bytes. */
+    UNMEASURED_MAX = TURN_BYTES / 2 / UNMEASURED_BYTES,
 };
 
 static bool awaits_too_much(const struct server *server)
@@ -61,7 +63,8 @@ static void charge(const struct conn *conn, struct slot *slot, uint32_t bytes)
 void budget_take(const struct conn *conn, struct slot *slot, uint32_t bytes)
 {
     slot->charged_bytes = 0;
-    charge(conn, slot, bytes + (conn->recent_count == 0 ? UNMEASURED_BYTES : 0));
+    bool is_unmeasured = conn->recent_count == 0 && conn->info.owed <= UNMEASURED_MAX;
+    charge(conn, slot, bytes + (is_unmeasured ? UNMEASURED_BYTES : 0));
 }
 
 void conn_charge_guess(struct conn *conn, uint64_t value_bytes)
