@@ -6,6 +6,7 @@ import pathlib
 import random
 import struct
 import tempfile
+import time
 from typing import Any
 
 import e2e_path  # noqa: F401
@@ -78,6 +79,7 @@ class Alone(sketch_twins.Case):
         self.assertIn("merge fewer", str(self.call("CMS.MERGE", "k", 5, *"kkkkk")))
         self.addCleanup(self.call, "CONFIG", "SET", "maxmemory", 0)
         self.call("CONFIG", "SET", "maxmemory", "64mb")
+        time.sleep(0.002)  # A node measures its free memory at most once a millisecond.
         self.assertIn("OOM", str(self.call("CMS.INITBYDIM", "other", 8_000_000, 4)))
 
     def test_merges_into_sketches_of_the_same_transaction_respect_maxmemory(self) -> None:

@@ -8,6 +8,7 @@ import random
 import statistics
 import struct
 import tempfile
+import time
 from typing import Any
 
 import e2e_path  # noqa: F401
@@ -118,6 +119,7 @@ class Alone(sketch_twins.Case):
         self.assertEqual(listed(self.client), {b"item": 2 ** 32 - 1})
         self.addCleanup(self.call, "CONFIG", "SET", "maxmemory", 0)
         self.call("CONFIG", "SET", "maxmemory", "64mb")
+        time.sleep(0.002)  # A node measures its free memory at most once a millisecond.
         self.assertIn("OOM", str(self.call("TOPK.RESERVE", "other", 5, 4_000_000, 4, 0.9)))
 
     def test_dumps_of_redis(self) -> None:
