@@ -164,7 +164,8 @@ REQUESTS = [
     "TS.RANGE ts - +", "TS.REVRANGE ts - + AGGREGATION min,max 10", "TS.INFO ts", "TS.INFO ts2",
     "TS.QUERYINDEX l=v", "TS.QUERYINDEX l!=v", "TS.MGET WITHLABELS FILTER l=v",
     "TS.MRANGE - + FILTER l=v", "TS.MREVRANGE - + FILTER l=v GROUPBY l REDUCE max", "RENAME ts ts3",
-    "TS.DEL ts 1 1", "TS.ALTER ts RETENTION 99", "TS.DELETERULE ts ts2", "TS.GET none",
+    "RENAME ts3 ts", "TS.DEL ts 1 1", "TS.ALTER ts RETENTION 99", "TS.DELETERULE ts ts2",
+    "TS.GET none",
     "TOPCLIENTS", "TOPCLIENTS 1 BY BYTES", "CLUSTER FORCE", "CONFIG SET CLUSTER databases 17",
     "SELECT 16", "SELECT 4096", "SELECT 0",
     # INFO may list a dropped index for a moment.  With one that stays, it always has such a line.

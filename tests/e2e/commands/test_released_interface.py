@@ -56,6 +56,9 @@ for _release in "0.5.0", "0.6.0", "0.7.0", "0.8.0":
     CORRECTED[_release, "options"].update({
         "/psync-modules/default was no, is refuse": "a replica that lacks keys does not look whole",
     })
+CORRECTED["0.8.0", "replies"] = {
+    "/RENAME ts ts3 was ERR, is {'data': 'str', 'success': 'bool'}": "a rule follows its series",
+}
 
 
 class Interface(harness.TestCase):

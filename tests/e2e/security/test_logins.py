@@ -125,13 +125,18 @@ class Files(Case):
         self.users.write_text(text, "ascii")
         self.start(f"aclfile {self.users}\n")
         self.send("ACL SETUSER ann resetpass >new")
+
+        def is_kept(warnings):
+            self.takes(default="old", ann="new", bob="old")
+            harness.await_true("the node warns",
+                               lambda: self.server.log().count("is missing or empty") == warnings)
         self.restart("\n", self.users)
-        self.takes(default="old", ann="new", bob="old")
+        is_kept(1)
         self.users.unlink()
         self.restart()
+        is_kept(2)
         self.restart("hz 11\n")
-        self.takes(default="old", ann="new", bob="old")
-        self.assertEqual(self.server.log().count("is missing or empty"), 3)
+        is_kept(3)
         self.users.write_text("user ann on >old\n", "ascii")
         self.restart(f"aclfile {self.users}\n")
         self.takes(default="old", ann="new", bob="")

@@ -152,7 +152,7 @@ class NewCluster(Case):
             await_line(nodes[1], "allow plain links with tls-cluster optional or no")
 
     def test_a_certificate_replaces_the_password_only_with_tls_cluster(self):
-        with self.closed(1, spare=2) as nodes, nodes[0].connect() as first:
+        with self.closed(1, spare=2) as nodes, cluster.Connection(nodes[0], 10) as first:
             self.assertEqual(first.command("CONFIG", "SET", "requirepass", "right"), "OK")
             nodes[1].start(wait=False)
             await_line(nodes[1], "password of `default`")
