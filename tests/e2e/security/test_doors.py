@@ -326,7 +326,7 @@ class Doors:
         newcomer.seed = self.node
         newcomer.start(wait=False)
         try:
-            await_true("it is refused", lambda: log_has(newcomer, "join_waits", "not open"))
+            await_true("it is refused", lambda: log_has(newcomer, "join_waits", "no password"))
         finally:
             newcomer.kill()
         self.assertNotIn("event=key_given node=n3", self.node.log())
