@@ -234,7 +234,7 @@ static bool words_assign(struct reading *reading, struct slice *words, int64_t c
 
 bool config_text_is_empty(struct slice text)
 {
-    return trimmed(text_without_mark(text)).size == 0;
+    return text.size == 0 || trimmed(text_without_mark(text)).size == 0;
 }
 
 int config_text_read(const char *path, struct buffer *out)

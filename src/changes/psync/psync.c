@@ -454,6 +454,7 @@ static enum gap_result prepare(struct session *session, struct buffer *out)
 
 static enum gap_result send_copy(struct session *session, struct buffer *out)
 {
+    ASSERT(session->copy != NULL);
     struct rdb_converter *converter = &session->copy->converter;
     log_libraries(session, &converter->libraries);
     enum gap_result result = full_copy_fill(session->copy, out);

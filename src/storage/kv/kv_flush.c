@@ -210,7 +210,9 @@ static void sweep_oldest(struct kv *kv, uint32_t *budget)
         *budget -= *budget > 0;
         if (kv_entry_is_flushed(kv, item->entry, item->hash)) {
             struct slice key = kv_entry_key_slice(item->entry);
-            kv_sweep_place(kv, kv_table_find(&kv->table, key, item->hash), item->hash);
+            struct kv_place place = kv_table_find(&kv->table, key, item->hash);
+            ASSERT(place.bucket != NULL);
+            kv_sweep_place(kv, place, item->hash);
         }
     }
     kv_walk_end(&walk);

@@ -60,7 +60,10 @@ static void add_digest(void *context, uint64_t hash, const struct kv_entry *entr
     *(uint64_t *)context += kv_entry_digest(entry, hash);
 }
 
-static uint64_t ranged(const struct kv *kv, typeof(kv_range) *range)
+typedef bool range_walk_fn(const struct kv *kv, uint64_t *from, uint64_t last, uint32_t budget,
+                           kv_range_fn *fn, void *context);
+
+static uint64_t ranged(const struct kv *kv, range_walk_fn *range)
 {
     uint64_t sum = 0, from = 0;
     while (range(kv, &from, UINT64_MAX, 100, add_digest, &sum)) {
