@@ -361,7 +361,7 @@ TEST(the_old_leader_wins_the_meta_group_and_loses_the_data)
 /* So the old leader has the higher terms, and its log looks newer. */
 TEST(clocks_that_went_back_do_not_bring_the_old_leader_back)
 {
-    for (uint64_t seed = 0; seed < 4; seed++) {
+    for (uint64_t seed = 0; seed < 10; seed++) {
         struct scene scene = three_new(seed, "1");
         elect_again(&scene);
         skew_clock(scene.rolled, -3600 * 1000);

@@ -232,7 +232,7 @@ TEST(a_stuck_key_holds_up_neither_a_batch_nor_its_other_keys)
 
 TEST(a_batch_that_waits_for_long_does_not_slow_its_pool)
 {
-    struct scene scene = scene_grouped(10);
+    struct scene scene = scene_grouped(11);
     struct sim_client *clients[CLIENTS];
     char other[16], line[64];
     connect_all(&scene, clients);

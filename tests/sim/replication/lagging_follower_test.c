@@ -408,7 +408,7 @@ TEST(a_fetch_waits_for_apply)
 /* At a rate of one byte a second, the leader sends one frame each time that the rate is set. */
 TEST(a_fetch_that_meets_uncommitted_entries_finds_no_gap)
 {
-    struct stage stage = stage_new(1);
+    struct stage stage = stage_new(2);
     struct catch_up *catch_up = &cluster_on(stage.leader)->transfers->catch_up;
     const struct replica *replica = group_on(stage.leader);
     for (int64_t i = 1; i <= 20; i++) {
