@@ -203,6 +203,23 @@ static bool users_in_force(const struct node *node, struct acl_users *out, struc
            acl_edit_apply(&edit, &news, &node->acl->table, &stored, out, error);
 }
 
+/* Returns true for a member that has been down or cut off, until it has the meta group's log. */
+static bool is_catching_up(const struct node *node)
+{
+    const struct cluster *cluster = &node->cluster;
+    if (!node->is_serving) {
+        return true;
+    }
+    if (!cluster->meta.is_clustered ||
+        (cluster->meta.boots <= 1 && !cluster->readiness.is_established)) {
+        return false;
+    }
+    /* Among many members only a few hold that log, and the others hear of the users from them. */
+    const struct replica *meta = consensus_replica(cluster->consensus, GROUP_META);
+    char reason[READINESS_REASON_BYTES];
+    return raft_self_is_member(meta->raft) ? !meta->is_current : !readiness_check(cluster, reason);
+}
+
 void host_users_follow(struct node *node)
 {
     struct slice text = buffer_slice(&node->cluster.users);
@@ -239,7 +256,7 @@ void host_users_follow(struct node *node)
     if (node->is_serving) {
         log_event(node->log, LOG_INFO, "users_loaded", LOG_U64("users", users.count));
     }
-    acl_adopt(&node->host, &users);
+    acl_adopt(&node->host, &users, is_catching_up(node));
     if (!node->are_users_complete) {
         users_file_follow(node);
     }

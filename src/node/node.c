@@ -569,6 +569,7 @@ static void housekeeping(struct node *node, uint64_t now_ns)
         io_clock_ns(node->io) / 1000000 >= node->admission_due_ms) {
         node_say_ready(node);
     }
+    follow_members(node); /* A change that came late has to count as such. */
     readiness_step(&node->cluster);
     node_tell_readiness(node);
     sentinel_tick(node);

@@ -156,7 +156,21 @@ static bool may_keep_listening(const struct acl *acl, const struct acl_user *bef
             (subscriber->counts[TOPIC_PREFIX] == 0 || acl_reads_as_much(user, before)));
 }
 
-void acl_adopt(struct host *host, struct acl_users *users)
+/* Returns true if some login that worked for `before` no longer does.  Among users that are not
+ * complete, requirepass may have closed one that needs no password. */
+static bool has_lost_a_login(const struct acl_user *before, bool was_complete,
+                             const struct acl_user *user)
+{
+    bool has_lost =
+        !user->is_on || (was_complete && before->needs_no_password && !user->needs_no_password);
+    for (uint32_t i = 0; !user->needs_no_password && i < before->passwords.count; i++) {
+        has_lost |=
+            acl_words_find(&user->passwords, acl_word_text(&before->passwords.items[i])) == NULL;
+    }
+    return before->is_on && has_lost;
+}
+
+void acl_adopt(struct host *host, struct acl_users *users, bool is_late)
 {
     struct acl *acl = host->acl;
     struct acl_users before = acl->users;
@@ -175,7 +189,10 @@ void acl_adopt(struct host *host, struct acl_users *users)
         const struct acl_user *user = acl_users_find(&acl->users, slice_from(was->name));
         become(acl, info, user != NULL ? user : default_user);
         const char *stream = info->stream_command;
-        if (user == NULL || !may_keep_listening(acl, was, user, info->subscriber) ||
+        if (user == NULL ||
+            (is_late && info->login.authenticated &&
+             has_lost_a_login(was, before.is_complete, user)) ||
+            !may_keep_listening(acl, was, user, info->subscriber) ||
             (stream != NULL && !acl_may_send(acl, user, stream, slice_from("")))) {
             /* This keeps requests that the client has already sent from running. */
             info->login.authenticated = false;

@@ -49,8 +49,9 @@ struct acl_reading acl_reading_of(const struct acl *acl, bool is_stored);
 
 /* Replaces the node's users with `users`, and takes ownership of them.  Closes each connection
  * whose user was deleted, or has lost the right to the connection's subscriptions, monitoring or
- * tracking. */
-void acl_adopt(struct host *host, struct acl_users *users);
+ * tracking.  `is_late` says that the node may have missed the change for a while.  Clients may then
+ * have logged in with what had ended, so a user that loses a password loses its connections too. */
+void acl_adopt(struct host *host, struct acl_users *users, bool is_late);
 /* Takes over the keyspace's count of databases.  It ends the streams of changes whose users were
  * allowed all databases so far, but not the new ones. */
 void acl_follow_databases(struct host *host);

@@ -151,7 +151,7 @@ void acl_legacy_load(struct command_ctx *ctx)
         return;
     } else if (!command_has(ctx, FEATURE_USERS)) {
         /* At this cluster version each node still has its own users. */
-        acl_adopt(ctx->host, &users);
+        acl_adopt(ctx->host, &users, /* is_late= */ false);
         reply_ok(ctx->reply);
     } else if (acl_is_decided_here(ctx)) {
         loaded_propose(ctx, &users);

@@ -5,6 +5,7 @@
 
 #include "services/acl/acl.h"
 #include "services/acl/login_edit.h"
+#include "services/acl/passwords_legacy.h"
 
 #include <stdlib.h>
 #include <unistd.h>
@@ -157,6 +158,27 @@ TEST(a_password_that_a_command_has_moved_to_the_other_option_is_not_retired)
     restart_with(many, 1, "new", "");
     restart_with(many, 1, "newer", "new");
     CHECK(all_take(many, "default", "new newer"));
+    end(many);
+}
+
+TEST(a_login_with_a_password_that_had_ended_does_not_outlast_the_catching_up)
+{
+    struct many *many = many_new(1, 3, OPTIONS("requirepass", "old"));
+    struct machine *late = many->machines[2];
+    many_crash(many, 2, /* power_loss= */ true);
+    many_wait(many, 5000);
+    CHECK(begins(ASK(admin(many, 0), "CONFIG", "SET", "requirepass", "new"), "+OK"));
+    CHECK(begins(ASK(many->machines[0], "PING"), "+PONG"));
+    many_crash(many, 0, /* power_loss= */ true);
+    many_crash(many, 1, /* power_loss= */ true);
+    many_boot(many, 2);
+    many_wait(many, 3000);
+    CHECK(strcmp(valid(late, "default"), "old") == 0 && begins(ASK(late, "PING"), "+PONG"));
+    CHECK(server_next_conn(late->minidb->server, NULL) != NULL);
+    many_boot(many, 0);
+    boot(many, 1);
+    CHECK(server_next_conn(late->minidb->server, NULL) == NULL);
+    CHECK(all_take(many, "default", "new"));
     end(many);
 }
 
@@ -563,6 +585,23 @@ TEST(an_upgrade_names_other_logins_and_keeps_those_that_agree)
         CHECK(all_take(many, "default", "new") && all_take(many, "bob", ""));
         end(many);
     }
+}
+
+TEST(the_upgrade_closes_no_client_of_a_node_that_hears_of_it_late)
+{
+    struct many *many =
+        many_new(1, 3, OPTIONS("requirepass", "old", "initial-cluster-version", "0.8"));
+    struct machine *late = many->machines[2];
+    many_wait(many, 3000);
+    CHECK(strcmp(valid(late, "default"), "old") == 0);
+    struct acl_users users;
+    CLEANUP(buffer_free) struct buffer error = { 0 };
+    CHECK(late->minidb->host.users->get(&late->minidb->host, &users, &error));
+    acl_legacy_complete(late->minidb->acl, &users);
+    acl_adopt(&late->minidb->host, &users, /* is_late= */ true);
+    many_wait(many, 100);
+    CHECK(server_next_conn(late->minidb->server, NULL) != NULL);
+    end(many);
 }
 
 TEST(an_automatic_upgrade_waits_for_equal_logins)
