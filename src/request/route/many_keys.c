@@ -35,7 +35,7 @@ bool many_keys_admit(struct dispatch *dispatch, struct request *request, struct 
         request_rejectf(dispatch, request,
                         "ERR the request has too many keys: it needs %" PRIu64
                         " MiB, and clients may now hold %" PRIu64
-                        "; send fewer at once (nothing was written)",
+                        " (maxmemory-clients); send fewer at once (nothing was written)",
                         (bytes >> 20) + 1, limit_bytes >> 20);
         return false;
     }

@@ -73,8 +73,8 @@ static const struct kv_entry *rename_source(struct command_ctx *ctx)
         reply_error(ctx->reply, "ERR no such key");
     } else if (is_linked(ctx, entry, &other) && !may_relink(ctx)) {
         reply_errorf(ctx->reply,
-                     "ERR a key with a compaction rule cannot be renamed; run TS.DELETERULE for it "
-                     "and '%.*s' first",
+                     "ERR a key with a compaction rule cannot be renamed with several groups, or "
+                     "before CLUSTER UPGRADE; run TS.DELETERULE for it and '%.*s' first",
                      (int)min_u64(other.size, 128), other.data);
         return NULL;
     }
