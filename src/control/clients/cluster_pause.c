@@ -25,6 +25,9 @@ static uint64_t left_ms_of(const struct cluster *cluster)
 
 static void tell(struct cluster *cluster, uint64_t link, uint8_t flags)
 {
+    if (cluster->pause.has_left) {
+        return;
+    }
     char body[PAUSE_BYTES];
     store_u64(body, cluster->pause.stamp);
     store_u64(body + 8, left_ms_of(cluster));
@@ -51,7 +54,7 @@ void cluster_pause_set(struct cluster *cluster, uint64_t until_ms, bool writes_o
         until_ms = max_u64(until_ms, cluster->pause.until_ms);
         writes_only &= cluster->pause.writes_only;
     }
-    adopt(cluster, (struct cluster_pause){ stamp, until_ms, writes_only });
+    adopt(cluster, (struct cluster_pause){ stamp, until_ms, writes_only, .has_left = false });
     front_pause(cluster->dispatch, until_ms, writes_only);
     if (cluster->asks != NULL) {
         remote_admin_stamp_pause(cluster->asks, stamp);
@@ -60,6 +63,7 @@ void cluster_pause_set(struct cluster *cluster, uint64_t until_ms, bool writes_o
 
 void cluster_pause_leave(struct cluster *cluster)
 {
+    cluster->pause.has_left |= left_ms_of(cluster) > 0;
     cluster->pause.until_ms = 0;
     front_pause(cluster->dispatch, /* until_ms= */ 0, /* writes_only= */ false);
 }
@@ -78,7 +82,7 @@ static void take_later(struct cluster *cluster, uint64_t stamp, uint64_t left_ms
     if (until_ms != 0) {
         front_pause(cluster->dispatch, until_ms, writes_only);
     }
-    adopt(cluster, (struct cluster_pause){ stamp, until_ms, writes_only });
+    adopt(cluster, (struct cluster_pause){ stamp, until_ms, writes_only, .has_left = false });
     if (until_ms != 0 && (flags & FLAG_NEW_LINK) != 0) {
         forward_refuse_stalled_writes(cluster->forward);
     }

@@ -2,8 +2,8 @@
  * cluster_pause.h — carries a CLIENT PAUSE of the whole cluster to the nodes that have missed the
  * command, because they were down, cut off or no members yet.
  *
- * Each node keeps the latest PAUSE or UNPAUSE that it knows, ordered by a stamp.  While the pause
- * lasts, the node sends it first on each new link, so a node that returns is paused before it hears
+ * Each node keeps the latest PAUSE or UNPAUSE that it knows, ordered by a stamp.  The node sends it
+ * first on each new link, also if it is over, so a node that returns is paused before it hears
  * of a leader.  A node passes a higher stamp on, and answers a lower one with its own, so a node
  * that has missed the UNPAUSE cannot pause the others again.  Nothing is stored on disk.
  *
@@ -27,6 +27,8 @@ struct cluster_pause {
     /* The time at which it ends, in the store's timer_ms, or 0 if it was lifted. */
     uint64_t until_ms;
     bool writes_only;
+    /* True if only this node has ended the pause, so that it must not announce the end. */
+    bool has_left;
 };
 
 /* Pauses this node until that time of the store's timer_ms, and tells the others.  0 ends the

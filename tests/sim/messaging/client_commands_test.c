@@ -126,6 +126,21 @@ TEST(a_node_that_returns_during_a_pause_writes_nothing)
     }
 }
 
+TEST(a_node_that_has_left_a_pause_does_not_end_it_for_one_that_returns)
+{
+    struct several nodes = several_new(1, 3);
+    CHECK(begins(ASK(nodes.leader, "CLIENT", "PAUSE", "600000", "WRITE"), "+OK"));
+    cluster_pause_leave(&nodes.second->minidb->cluster);
+    stop(nodes.first);
+    sim_net_clog(nodes.world, nodes.leader->node, nodes.first->node, SECOND / 2);
+    sim_net_clog(nodes.world, nodes.first->node, nodes.leader->node, SECOND / 2);
+    start(nodes.first);
+    wait_ms(&nodes, 4000);
+    CHECK(begins(paused_actions(nodes.first), "write"));
+    CHECK(begins(paused_actions(nodes.second), "none"));
+    several_free(&nodes);
+}
+
 TEST(a_node_that_joins_is_paused_for_the_rest_of_the_time)
 {
     struct sim_options calm = sim_options_calm();
