@@ -197,6 +197,13 @@ def with_one_old_release(stage):
     return stage if IS_SOAK else dataclasses.replace(stage, env=stage.env | {"RELEASE_TURN": TURN})
 
 
+def with_a_third_of_the_scenes(stage):
+    """The scenes take turns by commit, because a sanitizer makes them five times as slow."""
+    scenes_only = [test for test in stage.tests if test.name.endswith("_test")]
+    others = {test.name for at, test in enumerate(scenes_only) if at % 3 != int(TURN) % 3}
+    return stage if IS_SOAK else stage.without(others)
+
+
 TURN = turn()
 PLAIN = ("CC=gcc",)
 ASAN = ("VARIANT=asan", "CC=gcc", *([] if IS_SOAK else ["UBSAN_TRAPS=1"]))
@@ -253,7 +260,7 @@ FIRST = [UNIT, SIM, PURITY, REAL.only(FIRST_SUITES), SPEC.only(FIRST_SPECS)]
 REST = [
     UNIT_ASAN.without(() if IS_SOAK else SIMULATED),
     dataclasses.replace(SIM, tests=lives("release", LIVES, [seeds(100)])),
-    SIM_ASAN.without(() if IS_SOAK else SIMULATED),
+    with_a_third_of_the_scenes(SIM_ASAN.without(() if IS_SOAK else SIMULATED)),
     FUZZERS, MUTANTS, UNIT_TSAN, LINTERS,
     REAL.without(FIRST_SUITES + (() if IS_SOAK else ONLY_SANITIZED)),
     # `spec asan` sends the same commands.  The tables themselves go to both builds.
