@@ -27,28 +27,6 @@ static bool stays_unlinked(const struct shard *shard, const struct replica *repl
                              !value_writes_follow_links(entry) && seals_broken == broken);
 }
 
-/* Only a key that has links pays for the overlay, and any key while a new rule is not applied. */
-bool leader_may_move_links(const struct shard *shard, const struct replica *replica,
-                           const struct request *request)
-{
-    const struct keyspace *keyspace = &shard->keyspace;
-    if (!shard_is_one_group(shard) ||
-        !feature_is_on(keyspace->cluster_version, FEATURE_RENAMED_RULES)) {
-        return false;
-    }
-    bool may = replica->last_rule > replica->applied;
-    for (struct key_walk walk = { 0 };
-         !may && command_key_next(request->command, request->argc, request->argv, &walk);) {
-        struct slice key = request->argv[walk.at], other;
-        const struct kv_entry *entry =
-            kv_peek_head(keyspace->partitions[request->scope], key, keyspace_hash(keyspace, key));
-        may = entry != NULL && kv_entry_flaw(entry) == 0 &&
-              type_ops_of(kv_entry_type(entry))->links != NULL &&
-              (kv_entry_is_stub(entry) || value_links(entry, &other) != LINKS_NONE);
-    }
-    return may;
-}
-
 /* Logs a write with COMMAND_LINKS as a command of one partition, if it needs no overlay and need
  * not wait.  Returns false if it has done nothing. */
 static bool try_unlinked(struct dispatch *dispatch, struct replica *replica,

@@ -9,13 +9,6 @@
 #include "request/exec/leader/leader.h"
 #include "request/exec/leader/lock_wait.h"
 
-/* ── leader.c ────────────────────────────────────────────────────────────────────────────────── */
-
-/* Returns true if a write that moves values within one partition may meet one with links, and could
- * reach their other ends in an overlay. */
-bool leader_may_move_links(const struct shard *shard, const struct replica *replica,
-                           const struct request *request);
-
 /* ── run_request.c ───────────────────────────────────────────────────────────────────────────── */
 
 static ALWAYS_INLINE bool leader_needs_overlay(const struct shard *shard,

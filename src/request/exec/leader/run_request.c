@@ -19,6 +19,8 @@
 #include "request/exec/forward/poison_requests.h"
 #include "request/exec/leader/rebuild_request_from_log.h"
 #include "services/standby/standby.h"
+#include "storage/kv/kv_checksum.h"
+#include "types/generic/value_dispatch.h"
 #include "types/generic/write_memory_estimate.h"
 
 enum {
@@ -469,6 +471,30 @@ static ALWAYS_INLINE bool bears_on_growth(const struct request *request)
            request->scope < GROUP_WIDE;
 }
 
+/* Returns true if a write that moves values within one partition may meet one with links, and could
+ * reach their other ends in an overlay.  Only a key that has links pays for that, and any key while
+ * a new rule is not applied. */
+static bool may_move_links(const struct shard *shard, const struct replica *replica,
+                           const struct request *request)
+{
+    const struct keyspace *keyspace = &shard->keyspace;
+    if (!shard_is_one_group(shard) ||
+        !feature_is_on(keyspace->cluster_version, FEATURE_RENAMED_RULES)) {
+        return false;
+    }
+    bool may = replica->last_rule > replica->applied;
+    for (struct key_walk walk = { 0 };
+         !may && command_key_next(request->command, request->argc, request->argv, &walk);) {
+        struct slice key = request->argv[walk.at], other;
+        const struct kv_entry *entry =
+            kv_peek_head(keyspace->partitions[request->scope], key, keyspace_hash(keyspace, key));
+        may = entry != NULL && kv_entry_flaw(entry) == 0 &&
+              type_ops_of(kv_entry_type(entry))->links != NULL &&
+              (kv_entry_is_stub(entry) || value_links(entry, &other) != LINKS_NONE);
+    }
+    return may;
+}
+
 /* Estimates how much memory a write of one partition needs, and sets request->may_not_fit if that
  * cannot be reserved, or if the write may rename a key with links. */
 static struct growth estimate(struct dispatch *dispatch, const struct replica *replica,
@@ -488,7 +514,7 @@ static struct growth estimate(struct dispatch *dispatch, const struct replica *r
     request->may_not_fit = growth.bytes > GROWTH_IGNORED_BYTES &&
                            feature_is_on(shard->keyspace.cluster_version, FEATURE_LARGE_REQUESTS) &&
                            !promises_are_safe(shard, replica, growth.bytes);
-    request->may_not_fit |= growth.has_moves && leader_may_move_links(shard, replica, request);
+    request->may_not_fit |= growth.has_moves && may_move_links(shard, replica, request);
     return growth;
 }
 
