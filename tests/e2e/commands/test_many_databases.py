@@ -232,7 +232,8 @@ class Commands(harness.TestCase):
         harness.await_true("all have the keys", lambda: all(
             "keys_held:20001" in node.command("INFO", "everything") for node in nodes))
         sources.send(nodes[0].port, [("SELECT", 16), ("FLUSHDB",)])
-        self.assertEqual(counts(nodes[0].port), [(b"0", b"1", b"0")])
+        harness.await_true("this node's replicas have applied it",
+                           lambda: counts(nodes[0].port) == [(b"0", b"1", b"0")])
 
 
 class Users(harness.TestCase):
