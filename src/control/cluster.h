@@ -58,6 +58,7 @@ struct footprints;
 struct forward;
 struct gossip;
 struct leader_hints;
+struct leaderless;
 struct quorum;
 struct quorum_loss;
 struct index_waits;
@@ -159,6 +160,7 @@ struct cluster {
     struct quorum *quorum;
     struct removal *removal;
     struct trouble *trouble;
+    struct leaderless *leaderless;
     struct footprints *footprints;
     struct intake *intake;
     struct quorum_loss *loss;

@@ -103,6 +103,12 @@ struct faults *io_faults(struct io *io)
     return io->backend == &chaos_backend ? &chaos_of(io)->faults : NULL;
 }
 
+bool io_has_faults(struct io *io)
+{
+    const struct faults *faults = io_faults(io);
+    return faults != NULL && faults_active(faults) > 0;
+}
+
 /* ── connections ─────────────────────────────────────────────────────────────────────────────── */
 
 static struct toward *toward_find(const struct chaos_io *chaos, const struct io_socket *socket)

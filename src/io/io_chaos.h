@@ -33,6 +33,8 @@ struct io *io_chaos_new(struct io *inner);
 /* Returns the backend's fault plan, which may be changed at any time.  Returns NULL if `io` does
  * not inject faults. */
 struct faults *io_faults(struct io *io);
+/* Returns true if a fault is being injected. */
+bool io_has_faults(struct io *io);
 
 /* Tells fault injection which node is at the other end of a connection, or receives a UDP socket's
  * next packet.  `owner` is the connection's owner, or NULL for UDP.  Returns false if an injected

@@ -11,6 +11,7 @@
 #include "base/version.h"
 #include "control/clients/cluster_key_count.h"
 #include "control/health/gossip.h"
+#include "control/health/leaderless_groups.h"
 #include "control/health/liveness.h"
 #include "control/health/replica_alerts.h"
 #include "control/leaders/leadership.h"
@@ -18,6 +19,7 @@
 #include "control/recovery/power_loss.h"
 #include "control/status/self_report.h"
 #include "io/io.h"
+#include "io/io_chaos.h"
 #include "io/log.h"
 #include "network/peer/peers.h"
 #include "node/node.h"
@@ -100,7 +102,7 @@ static uint32_t partitions_held_by(const struct cluster *cluster, uint64_t numbe
 }
 
 /* The time since when a group has had no majority; "": all have one. */
-static void since_write(const struct cluster *cluster, const struct trouble_quorum *quorum,
+static void since_write(const struct cluster *cluster, const struct leaderless_sum *quorum,
                         char out[LOG_TIME_BYTES])
 {
     out[0] = '\0';
@@ -112,13 +114,15 @@ static void since_write(const struct cluster *cluster, const struct trouble_quor
 
 static void member_trouble(const struct cluster *cluster, uint64_t number, struct host_member *out)
 {
-    struct trouble_quorum quorum = trouble_quorum(cluster, number);
-    struct trouble_item item = trouble_of(cluster, number);
+    struct leaderless_sum quorum = leaderless_sum(cluster, number);
+    struct trouble_item item = trouble_of(cluster->trouble, number);
     out->replicas_stuck = item.replicas;
     out->behind_bytes = item.behind_bytes;
     out->is_not_gaining = item.is_not_gaining;
-    out->has_faults = trouble_has_faults(cluster, number);
-    out->disk = disk_state_name(trouble_disk(cluster, number));
+    const struct trouble_word *report = trouble_report(cluster->trouble, number);
+    bool is_self = cluster->trouble == NULL || number == cluster->consensus->options.node;
+    out->has_faults = is_self ? io_has_faults(cluster->io) : report != NULL && report->has_faults;
+    out->disk = disk_state_name(disk_state_of(cluster, number));
     since_write(cluster, &quorum, out->no_majority_since);
     uint64_t relay = cluster->peers != NULL ? peers_relay(cluster->peers, number) : 0;
     if (relay != 0) {
@@ -212,7 +216,7 @@ static bool is_doubtful(const struct replica *replica)
 
 static const char *state_of(const struct cluster *cluster, const struct replica *replica)
 {
-    if (!trouble_has_leader(cluster, replica)) {
+    if (!group_has_leader(cluster, replica)) {
         return "NOQUORUM";
     }
     return replica->is_fetching ? "LOADING" : is_doubtful(replica) ? "SUSPECT" : "OK";
@@ -292,7 +296,7 @@ static uint64_t follower_lag(const struct replica *replica, uint64_t self)
 static void facts_of_groups(const struct cluster *cluster, struct host_facts *out)
 {
     const struct consensus *consensus = cluster->consensus;
-    struct trouble_quorum quorum = trouble_quorum(cluster, /* node= */ 0);
+    struct leaderless_sum quorum = leaderless_sum(cluster, /* node= */ 0);
     out->raft_no_majority = quorum.groups;
     struct demand_figures demand = demand_figures(&cluster->demand);
     out->split_data_percent = demand.data_percent;

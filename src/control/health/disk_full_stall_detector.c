@@ -91,6 +91,15 @@ static void state_log(const struct cluster *cluster, enum disk_state before, uin
     } /* A full disk is not logged here, because the node logs that elsewhere. */
 }
 
+enum disk_state disk_state_of(const struct cluster *cluster, uint64_t node)
+{
+    if (cluster->trouble == NULL || node == cluster->consensus->options.node) {
+        return cluster->disk.state;
+    }
+    const struct trouble_word *word = trouble_report(cluster->trouble, node);
+    return word != NULL ? word->disk : DISK_OK;
+}
+
 /* Lists the other members that are down or have a bad disk.  Leaders use the list to decide whether
  * to accept writes (replication/disk_full_write_policy.h). */
 static void note_unfit_members(struct cluster *cluster)
@@ -100,7 +109,7 @@ static void note_unfit_members(struct cluster *cluster)
     disks->unfit_count = 0;
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         uint64_t node = cluster->members.items[i].number;
-        enum disk_state state = trouble_disk(cluster, node);
+        enum disk_state state = disk_state_of(cluster, node);
         if (node != cluster->consensus->options.node &&
             (state != DISK_OK || liveness_of(cluster, node) != NODE_ALIVE)) {
             ASSERT(disks->unfit_count < MEMBERS_MAX);
@@ -134,6 +143,6 @@ void disk_watch_step(struct cluster *cluster, uint64_t late_ms)
     note_unfit_members(cluster);
     if (disk->state != before) {
         state_log(cluster, before, for_ms);
-        trouble_hurry(cluster);
+        trouble_hurry(cluster->trouble);
     }
 }

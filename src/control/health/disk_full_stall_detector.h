@@ -54,6 +54,8 @@ struct disk_watch {
 
 /* Returns "OK", "FULL" or "STALLED". */
 const char *disk_state_name(enum disk_state state);
+/* Returns the state of this node's disk, or the one that another member has reported. */
+enum disk_state disk_state_of(const struct cluster *cluster, uint64_t node);
 /* Checks the disk and updates its state.  A member calls it a few times a second; `late_ms` says
  * how overdue this call is. */
 void disk_watch_step(struct cluster *cluster, uint64_t late_ms);

@@ -12,7 +12,6 @@
 #include "control/cluster.h"
 #include "control/health/liveness.h"
 #include "control/health/member_reports.h"
-#include "control/health/replica_alerts.h"
 #include "control/leaders/quorum_latency.h"
 #include "io/log.h"
 #include "network/peer/peers.h"
@@ -78,7 +77,7 @@ static bool may_succeed(const struct cluster *cluster, const struct replica *rep
     const struct member *listed = members_find(&cluster->members, member->node);
     bool is_placed = listed != NULL && listed->state == MEMBER_ACTIVE;
     return (member->roles & RAFT_VOTER) != 0 && is_placed && last != NULL &&
-           (!needs_disk || trouble_disk(cluster, member->node) == DISK_OK) &&
+           (!needs_disk || disk_state_of(cluster, member->node) == DISK_OK) &&
            liveness_of(cluster, member->node) == NODE_ALIVE && !last->is_stopping &&
            liveness_keeps_up(cluster, replica, member->node, CAUGHT_UP_ENTRIES);
 }
@@ -180,7 +179,7 @@ static uint64_t home_of(struct cluster *cluster, const struct replica *replica)
     uint64_t home = may_move ? leader_wanted(cluster, replica, config) : 0;
     bool is_settled = home != 0 && !hellos_is_stopping(cluster, home) &&
                       liveness_alive_ms(cluster, home) >= SETTLED_MS &&
-                      trouble_disk(cluster, home) == DISK_OK;
+                      disk_state_of(cluster, home) == DISK_OK;
     return is_settled && liveness_keeps_up(cluster, replica, home, CLOSE_ENTRIES) ? home : 0;
 }
 
@@ -369,7 +368,7 @@ uint32_t leadership_rebalance(struct cluster *cluster)
 bool leadership_will_lead(struct cluster *cluster, uint64_t number)
 {
     const struct consensus *consensus = cluster->consensus;
-    if (cluster->members.count < 2 || trouble_disk(cluster, number) != DISK_OK ||
+    if (cluster->members.count < 2 || disk_state_of(cluster, number) != DISK_OK ||
         cluster->stay_until_ms > consensus->now_ms + GONE_AFTER_MS) {
         /* If leader balancing is paused for longer than a shutdown pauses it, the pause comes from
          * FAILOVER. */

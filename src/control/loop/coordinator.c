@@ -10,6 +10,7 @@
 #include "config/config.h"
 #include "control/cluster.h"
 #include "control/health/gossip.h"
+#include "control/health/leaderless_groups.h"
 #include "control/health/member_reports.h"
 #include "control/health/replica_alerts.h"
 #include "control/leaders/leadership.h"
@@ -153,7 +154,8 @@ void coordinator_step(struct cluster *cluster)
     timing_measure(cluster->consensus);
     distances_step(cluster->distances, late_ms);
     disk_watch_step(cluster, late_ms);
-    trouble_step(cluster);
+    trouble_step(cluster->trouble);
+    leaderless_step(cluster);
     seek_step(cluster);
     cluster_key_step(cluster);
     intake_step(cluster, rebalance_leads_moves(cluster));

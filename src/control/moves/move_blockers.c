@@ -4,6 +4,7 @@
 #include "control/moves/move_blockers.h"
 
 #include "control/cluster.h"
+#include "control/health/leaderless_groups.h"
 #include "control/health/liveness.h"
 #include "control/health/replica_alerts.h"
 #include "control/moves/rebalance.h"
@@ -19,9 +20,10 @@ static bool node_blame(const struct cluster *cluster, uint64_t node, const char 
 {
     const char *fault = liveness_of(cluster, node) != NODE_ALIVE
                             ? "which does not answer: bring it back, or CLUSTER FORGET it"
-                        : trouble_disk(cluster, node) != DISK_OK ? "whose disk is full or stalled"
-                        : trouble_of(cluster, node).replicas > 0 ? "whose replicas make no progress"
-                                                                 : NULL;
+                        : disk_state_of(cluster, node) != DISK_OK ? "whose disk is full or stalled"
+                        : trouble_of(cluster->trouble, node).replicas > 0
+                            ? "whose replicas make no progress"
+                            : NULL;
     if (fault != NULL) {
         (void)snprintf(out, size, "%s needs %s, %s", who, members_id(&cluster->members, node),
                        fault);
@@ -37,7 +39,7 @@ static bool move_blame(const struct cluster *cluster, const struct move *move, c
     const struct replica *replica = consensus_replica(cluster->consensus, move->group);
     char who[64];
     (void)snprintf(who, sizeof(who), "the move of group %s", group_name(move->group).text);
-    if (!trouble_has_leader(cluster, replica)) {
+    if (!group_has_leader(cluster, replica)) {
         (void)snprintf(out, size, "%s needs a leader with a majority", who);
         return true;
     }

@@ -7,7 +7,6 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "control/cluster.h"
-#include "control/health/replica_alerts.h"
 #include "control/status/self_report.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
@@ -116,7 +115,7 @@ static bool loses_sound_voter(const struct cluster *cluster, const struct migrat
     bool loses = false;
     for (uint32_t i = 0; i < migration->count; i++) {
         const struct migration_node *node = &migration->nodes[i];
-        if (node->votes && (!node->is_alive || trouble_disk(cluster, node->node) != DISK_OK)) {
+        if (node->votes && (!node->is_alive || disk_state_of(cluster, node->node) != DISK_OK)) {
             return false;
         }
         loses |= node->votes && !node->should_hold;

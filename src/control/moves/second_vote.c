@@ -6,7 +6,6 @@
 #include "base/assert.h"
 #include "control/cluster.h"
 #include "control/health/liveness.h"
-#include "control/health/replica_alerts.h"
 #include "control/status/capacity_check.h"
 #include "replication/consensus.h"
 #include "replication/replica.h"
@@ -68,7 +67,7 @@ void second_votes_note(const struct cluster *cluster, const struct replica *repl
 bool second_vote_is_steady(const struct cluster *cluster, uint64_t node)
 {
     return liveness_alive_ms(cluster, node) >= STEADY_MS && !hellos_is_stopping(cluster, node) &&
-           trouble_disk(cluster, node) == DISK_OK;
+           disk_state_of(cluster, node) == DISK_OK;
 }
 
 void second_votes_offer(const struct cluster *cluster, const struct replica *replica,

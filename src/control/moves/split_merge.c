@@ -11,6 +11,7 @@
 #include "config/config.h"
 #include "control/cluster.h"
 #include "control/health/capacity_reports.h"
+#include "control/health/leaderless_groups.h"
 #include "control/health/liveness.h"
 #include "control/health/replica_alerts.h"
 #include "control/moves/rebalance.h"
@@ -166,7 +167,8 @@ static void take_layout(struct cluster *cluster)
     removal_regroup(cluster);
     snapshot_transfers_go_on(cluster->transfers);
     rebalance_regroup(cluster);
-    trouble_regroup(cluster);
+    trouble_regroup(cluster->trouble);
+    leaderless_regroup(cluster);
     wait_replicas_regroup(cluster->acks);
     leader_hints_regroup(cluster->hints);
     remote_regroup(cluster->forward);
@@ -460,7 +462,7 @@ static bool may_begin(struct cluster *cluster, uint32_t groups)
                          "it does not answer: bring it back, or CLUSTER FORGET it");
             return false;
         }
-        if (trouble_disk(cluster, member->number) != DISK_OK) {
+        if (disk_state_of(cluster, member->number) != DISK_OK) {
             note_waiting(cluster, member, "its disk is full or stalled");
             return false;
         }

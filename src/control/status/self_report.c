@@ -8,7 +8,6 @@
 #include "control/cluster.h"
 #include "control/health/capacity_reports.h"
 #include "control/health/liveness.h"
-#include "control/health/replica_alerts.h"
 #include "network/peer/peers.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
@@ -109,7 +108,7 @@ static void options_write(const struct cluster *cluster, struct buffer *out)
 static void fitness_write(const struct cluster *cluster, struct buffer *out)
 {
     char reason[READINESS_REASON_BYTES];
-    enum disk_state disk = trouble_disk(cluster, cluster->consensus->options.node);
+    enum disk_state disk = disk_state_of(cluster, cluster->consensus->options.node);
     if (disk != DISK_OK) {
         buffer_printf(out, "unfit has a %s disk\n", disk == DISK_FULL ? "full" : "stalled");
     } else if (cluster->shard->damaged_count > 0) {

@@ -42,7 +42,7 @@ static uint64_t copies(const struct stage *stage)
 /* This is what a node that does not lead has heard. */
 static struct trouble_item shown(const struct stage *stage)
 {
-    return trouble_of(cluster_on(stage->other), number_on(stage->away));
+    return trouble_of(cluster_on(stage->other)->trouble, number_on(stage->away));
 }
 
 /* Returns the value of one of the node's metrics, or UINT64_MAX if it has no such metric. */
