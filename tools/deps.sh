@@ -62,7 +62,8 @@ rest_packages=(clang-22 clang-format-22 clang-tidy-22 libclang-rt-22-dev
                php-predis python3-celery python3-rq ruby-sidekiq redis-redisearch rclone)
 ci_packages=(golang-gopkg-redis.v5-dev ruby-railties ruby-activejob php-laravel-framework haproxy
              curl)
-container_packages=(buildah mmdebstrap etcd-server openssl rclone "${sandbox_packages[@]}")
+container_packages=(buildah mmdebstrap systemd-container etcd-server openssl rclone
+                    "${sandbox_packages[@]}" "${released_packages[@]}")
 bench_packages=(redis-server redis-tools libhiredis-dev python3 etcd-server
                 python3-numpy python3-hnswlib python3-faiss redis-redisearch)
 # These may come from elsewhere: looked for by command.

@@ -136,8 +136,10 @@ class BesideRunningMembers(Case):
         nodes = self.released(OLD)
         tools = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         (tools / "minidb-cli").symlink_to(harness.MINIDB_CLI)
-        (tools / "systemctl").write_text('#!/bin/sh\necho "$MAIN_PID"\n')
-        (tools / "systemctl").chmod(0o755)
+        # tests/containers/test_packages.py has the real systemd.
+        for name, script in (("systemctl", 'echo "$MAIN_PID"'), ("systemd-run", "exit 1")):
+            (tools / name).write_text(f"#!/bin/sh\n{script}\n")
+            (tools / name).chmod(0o755)
         path = f"{tools}:{os.environ['PATH']}"
 
         def install(pid: int) -> tuple[int, str]:
