@@ -4,6 +4,7 @@ mmdebstrap makes the base of Debian's packages, unless $BASE_TAR names a tar fil
 registry is needed.
 """
 
+import glob
 import os
 import subprocess
 import sys
@@ -78,6 +79,28 @@ class Containers(harness.TestCase):
     def assert_a_node_serves(self, folder):
         said = self.inside("bash", "-ec", SERVE, "bash", folder, str(harness.free_port()))
         self.assertEqual(said.split(), ["OK", "000000ff"])
+
+
+@harness.needs("mmdebstrap")
+class Installation(Containers):
+    """Each test has a new container, into which it installs something."""
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.make_base()
+
+    def setUp(self):
+        self.container = self.buildah("from", "--pull-never", BASE)
+
+    def copy(self, target, pattern):
+        """Copies what that target of make writes to /files."""
+        folder = os.environ.get("RELEASE_FILES")
+        if not folder:
+            run("make", "BUILD=release", target)
+            folder = f"build/{target}"
+        self.buildah("copy", self.container, *glob.glob(f"{folder}/{pattern}",
+                                                        root_dir=harness.ROOT), "/files/")
 
 
 def main():

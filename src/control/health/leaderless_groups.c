@@ -4,7 +4,7 @@
 #include "control/health/leaderless_groups.h"
 
 #include "base/mem.h"
-#include "cluster/raft/progress.h"
+#include "cluster/raft/quorum.h"
 #include "control/cluster.h"
 #include "control/health/liveness.h"
 #include "control/health/notice.h"

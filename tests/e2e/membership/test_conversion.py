@@ -136,7 +136,7 @@ class BesideRunningMembers(Case):
         nodes = self.released(OLD)
         tools = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         (tools / "minidb-cli").symlink_to(harness.MINIDB_CLI)
-        # tests/containers/test_packages.py has the real systemd.
+        # tests/containers/test_refused_upgrade.py has the real systemd.
         for name, script in (("systemctl", 'echo "$MAIN_PID"'), ("systemd-run", "exit 1")):
             (tools / name).write_text(f"#!/bin/sh\n{script}\n")
             (tools / name).chmod(0o755)
@@ -144,7 +144,7 @@ class BesideRunningMembers(Case):
 
         def install(pid: int) -> tuple[int, str]:
             return run("sh", DIST / "debian/minidb-server.preinst", "upgrade", OLD, builds.THIS,
-                       PATH=path, MAIN_PID=str(pid))
+                       PATH=path, MAIN_PID=str(pid), DPKG_ROOT=str(tools))
 
         def ask_all() -> list[tuple[int, str]]:
             return [run(harness.MINIDB_CLI, "-p", nodes[0].port, "safe-to-stop", "--wait", "n2"),
