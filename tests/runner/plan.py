@@ -19,10 +19,9 @@ import subprocess
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tests" / "released"))
-
-import builds                                                      # noqa: E402
-
+# Continuous integration passed at this commit, so clang-tidy found every file clean as it was then.
+# A later one that has passed can take its place, and saves a second or two for each file.
+LINTED = "1868576d"
 IS_SOAK = bool(os.environ.get("SOAK"))
 CPUS = os.cpu_count() or 2
 
@@ -184,7 +183,7 @@ def servers(variant):
 def last_linted():
     """The commit up to which continuous integration has run clang-tidy, as far as git can tell."""
     status, commit = subprocess.getstatusoutput("git merge-base HEAD origin/main")
-    return commit if status == 0 else builds.COMMITS[builds.BEFORE]
+    return commit if status == 0 else LINTED
 
 
 def turn():
@@ -198,11 +197,11 @@ def with_one_old_release(stage):
     return stage if IS_SOAK else dataclasses.replace(stage, env=stage.env | {"RELEASE_TURN": TURN})
 
 
-def with_a_third_of_the_scenes(stage):
-    """The scenes take turns by commit, because a sanitizer makes them five times as slow."""
-    scenes_only = [test for test in stage.tests if test.name.endswith("_test")]
-    others = {test.name for at, test in enumerate(scenes_only) if at % 3 != int(TURN) % 3}
-    return stage if IS_SOAK else stage.without(others)
+def in_turns(turns, stage):
+    """Unit tests and scenes take turns by commit: a sanitizer makes them five times as slow."""
+    scripted = [test for test in stage.tests if test.name.endswith("_test")]
+    others = {test for at, test in enumerate(scripted) if at % turns != int(TURN) % turns}
+    return stage if IS_SOAK else stage.keeping(lambda test: test not in others)
 
 
 TURN = turn()
@@ -210,7 +209,7 @@ PLAIN = ("CC=gcc",)
 ASAN = ("VARIANT=asan", "CC=gcc", *([] if IS_SOAK else ["UBSAN_TRAPS=1"]))
 TSAN = ("VARIANT=tsan", "CC=gcc")
 FUZZ = ("VARIANT=fuzz", "CC=clang", f"FUZZ_RUNS={10_000 if IS_SOAK else 1500}")
-LINT_IN_CI = (f"LINT_SINCE={builds.COMMITS[builds.BEFORE]}", f"LINT_TURN={TURN}")
+LINT_IN_CI = (f"LINT_SINCE={LINTED}", f"LINT_TURN={TURN}")
 LINT = () if IS_SOAK else LINT_IN_CI if os.getenv("CI") else ("LINT_SINCE=" + last_linted(),)
 ROUNDS = {} if IS_SOAK else {"TEST_ROUNDS_PERCENT": "30"}       # see test_rounds in unit/test.h
 # zone_failure_test costs ten times as much with 200 nodes.  70 still need two words of a node_set.
@@ -259,9 +258,9 @@ FIRST = [UNIT, SIM, PURITY, REAL.only(FIRST_SUITES), SPEC.only(FIRST_SPECS)]
 # Real nodes wait for the build with asan, so it comes first.  What keeps all cores busy to its end
 # comes last.
 REST = [
-    UNIT_ASAN.without(() if IS_SOAK else SIMULATED),
+    in_turns(2, UNIT_ASAN.without(() if IS_SOAK else SIMULATED)),
     dataclasses.replace(SIM, tests=lives("release", LIVES, [seeds(100)])),
-    with_a_third_of_the_scenes(SIM_ASAN.without(() if IS_SOAK else SIMULATED)),
+    in_turns(3, SIM_ASAN.without(() if IS_SOAK else SIMULATED)),
     FUZZERS, MUTANTS, UNIT_TSAN, LINTERS,
     REAL.without(FIRST_SUITES + (() if IS_SOAK else ONLY_SANITIZED)),
     # `spec asan` sends the same commands.  The tables themselves go to both builds.

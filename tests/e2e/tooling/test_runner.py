@@ -18,8 +18,9 @@ import harness
 import summary
 
 TESTS = pathlib.Path(harness.ROOT, "tests")
-sys.path[:0] = [str(TESTS), str(TESTS / "runner"), str(TESTS / "mutants")]
+sys.path[:0] = [str(TESTS / folder) for folder in ("", "runner", "mutants", "released")]
 
+import builds                                                      # noqa: E402
 import mutants                                                     # noqa: E402
 import plan                                                        # noqa: E402
 import record                                                      # noqa: E402
@@ -67,12 +68,17 @@ class Plan(harness.TestCase):
     def test_old_releases_take_turns(self):
         def released(turn):
             with unittest.mock.patch.dict(os.environ, RELEASE_TURN=str(turn)):
-                return [one for one in plan.builds.COMMITS
-                        if "turn" not in str(plan.builds.missing(one))]
-        every, count = released(""), len(plan.builds.TAKING_TURNS)
-        self.assertEqual(every, list(plan.builds.COMMITS))
+                return [one for one in builds.COMMITS if "turn" not in str(builds.missing(one))]
+        every, count = released(""), len(builds.TAKING_TURNS)
+        self.assertEqual(every, list(builds.COMMITS))
         self.assertCountEqual([released(turn) for turn in range(7, 7 + count)],
                               [[one, *every[count:]] for one in every[:count]])
+
+    def test_every_unit_test_has_its_turn_with_sanitizers(self):
+        def taken(turn):
+            with unittest.mock.patch.multiple(plan, TURN=str(turn), IS_SOAK=False):
+                return plan.in_turns(2, plan.UNIT_ASAN).tests
+        self.assertCountEqual(taken(7) + taken(8), plan.UNIT_ASAN.tests)
 
     def test_nothing_runs_twice(self):
         both = labels(plan.TIERS["all"])
