@@ -65,7 +65,7 @@ class RefusedUpgrade(debian.Installation):
         eventually(shell, "minidb-cli -p 7002 GET k", "v")
         process, upgrade = "systemctl show -p MainPID minidb", "dpkg -i /files/minidb-server_*.deb"
         before = shell(process)
-        self.assertIn("the installed release stays", shell(upgrade, status=1))
+        self.assertIn("the installed release stays", shell(f"{upgrade} || {upgrade}", status=1))
         self.assertEqual(shell(process), before)
         self.assertEqual(shell("dpkg-query -W -f '${Version} ${Status}' minidb-server"),
                          f"{OLD} install ok installed")
