@@ -74,7 +74,7 @@ class Plan(harness.TestCase):
         self.assertCountEqual([released(turn) for turn in range(7, 7 + count)],
                               [[one, *every[count:]] for one in every[:count]])
 
-    def test_every_unit_test_has_its_turn_with_sanitizers(self):
+    def test_turns_leave_no_test_out(self):
         def taken(turn):
             with unittest.mock.patch.multiple(plan, TURN=str(turn), IS_SOAK=False):
                 return plan.in_turns(2, plan.UNIT_ASAN).tests
