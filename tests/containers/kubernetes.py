@@ -158,6 +158,9 @@ class Kubernetes:
                 self.tend()
         except Exception:
             self.failure = traceback.format_exc()
+        # bwrap dies with this thread, and has no right to take another user's process along.
+        for pod in self.pods.values():
+            pod.sandbox.signal(signal.SIGKILL)
 
     def tend(self):
         pods = {}
