@@ -21,7 +21,7 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 # Continuous integration passed at this commit, so clang-tidy found every file clean as it was then.
 # A later one that has passed can take its place, and saves a second or two for each file.
-LINTED = "1868576d"
+LINTED = "6b7a23ab"
 IS_SOAK = bool(os.environ.get("SOAK"))
 CPUS = os.cpu_count() or 2
 
@@ -161,7 +161,8 @@ FIRST_LIVES = {
     # 20361: a node with an old list of members leads.
     # 20718: a node without a replica hears of a new group's leader before the split.
     # 971200: one voter's snapshots fail, and another voter crashes.
-    "cluster_sim": ["501 15", *names("1538 2357 20016 20361 20718 971200", "", " 1")],
+    # 137002984: a node that was made to lose one key of a pair is handed the group.
+    "cluster_sim": ["501 15", *names("1538 2357 20016 20361 20718 971200 137002984", "", " 1")],
     # The node refuses writes and takes them again, and crashes before its clients hear of either.
     "crash_sim": ["501 20", *names("971049 971677", "", " 1")],
     # 31456, 41930: a GET and an MGET are sent again.  20738: a GET before a script is not.

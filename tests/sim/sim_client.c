@@ -373,13 +373,17 @@ static bool is_own_value(const struct sim *sim, const struct sim_op *op)
     return begins(op->text, key->name) && op->text.size > size && op->text.data[size] == '#';
 }
 
-/* A transaction goes to the leader, and so is never excused. */
+/* A transaction goes to the leader.  So it is excused only if a node that has lost one key of its
+ * pair has come to lead, which tears that pair for good. */
 static bool is_excused(const struct sim_connected *client, const struct sim_op *op,
                        const struct sim_reply *reply)
 {
+    const struct sim_key *key = &client->sim->history.keys[op->key];
+    if (reply->kind == REPLY_TORN && (key->is_misled || sim_memory_misleads(client->sim, key))) {
+        return true;
+    }
     bool is_noop = op->kind == LIN_DEL && !client->has_session && reply->kind == REPLY_NUMBER &&
                    reply->number == 0;
-    const struct sim_key *key = &client->sim->history.keys[op->key];
     return (key->lost_on >> client->to->number & 1) != 0 && (!sim_op_is_write(op) || is_noop) &&
            (!key->is_pair || op->is_one_command);
 }
