@@ -43,12 +43,11 @@ def alternate(systems: list[list[Server]], slices: int, application: str, operat
     """Each system's slices.  Clients use minidb's nodes in turn, and the others' primaries."""
     columns: list[list[Slice]] = [[] for _ in systems]
     for turn in range(slices):
-        before = [servers.cpu_of(system) for system in systems]
-        for at, system in enumerate(systems):
-            columns[at].append(load(system[turn % len(system) if at == 0 else 0], application,
-                                    operations, rate))
-        for column, system, begun in zip(columns, systems, before):
-            column[-1].cpu_s = servers.cpu_of(system) - begun
+        asked = [systems[0][turn % len(systems[0])], *(system[0] for system in systems[1:])]
+        done = servers.in_turn(systems, lambda at: load(asked[at], application, operations, rate))
+        for column, each, cpu_s in zip(columns, *done):
+            each.cpu_s = cpu_s
+            column.append(each)
     return columns
 
 

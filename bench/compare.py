@@ -2,10 +2,10 @@
 """minidb beside Valkey and Redis, in one run: processor time, throughput, latency and memory.
 
 The others are VALKEY_SERVER and REDIS_8_SERVER where these name programs, else redis-server.
-Servers share core 0, and the load has core 1.  All run at the same time, and short slices of load
-go to each in turn, since the speed of a machine drifts.  A cell is the mean of the slices, so that
-periodic work counts.  In brackets stand minidb's figure divided by that one, and its range over the
-slices.
+Servers share one core, and the load has another.  All run at the same time, and short slices of
+load go to each in turn, since the speed of a machine drifts.  A cell is the mean of the slices, so
+that periodic work counts, and CPU time includes the kernel's threads.  In brackets stand minidb's
+figure divided by that one, and its range over the slices.
 
   strings   GET and SET; the others keep nothing on disk, minidb syncs its log every second
   synced    SETs on one node with its default, beside others that also sync every write; then the
@@ -14,11 +14,12 @@ slices.
   latency   SETs at a fixed rate, also while a snapshot is taken
   memory    bytes a key
   three     three nodes, beside a primary with two asynchronous replicas; all sync every write
+  steady    the same at fixed rates, far below what the servers can take
   unlogged  the writes of three nodes, beside a primary and two replicas that keep nothing on disk
   idle      three nodes without clients, empty and with keys, beside a primary with two replicas
-  mixed     one connection that sends reads, scripts, writes and pops in turn: on one node beside a
-            log that is synced every second, and on three as above
-  scripts   a rate limiter's script, likewise
+  mixed     one connection that sends reads, scripts, writes and pops in turn: on one node with both
+            settings of appendfsync, and on three as above
+  scripts   a rate limiter's script, on one node with everysec and on three
   zones     latency of three nodes as above, with 1 ms more for each sync and each round trip;
             then of single requests under a background of writes, in several configurations
   pages     a web application's views and edits in three zones, with each kind of strong-reads
@@ -50,6 +51,7 @@ import sys
 import tempfile
 import threading
 import time
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Union
 
@@ -74,6 +76,7 @@ from servers import Server, encode, has_replicas, wait_for
 
 PACED_LOAD = os.path.join(servers.ROOT, "build/release/bench/paced_load")
 RATE = 20_000       # SETs a second
+STEADY_RATES = {"get": 10_000, "set": 5000}
 MIXED_DEPTH = 100
 LIMITED_KEYS = 10_000   # of the rate limiter
 IDLE_KEYS, IDLE_S = 100_000, 7
@@ -149,26 +152,30 @@ def asked(run: Run, systems: list[System], which: int, turn: int) -> Server:
     return systems[which][turn % len(systems[which]) if which == 0 else 0]
 
 
+def compare(run: Run, systems: list[System], figure: str, requests: int,
+            run_slice: Callable[[Server], float]) -> list[list[float]]:
+    """Says the CPU time of a request, and returns what each slice of each system has returned."""
+    turns = [servers.in_turn(systems, lambda at: run_slice(asked(run, systems, at, turn)))
+             for turn in range(run.slices)]
+    run.say(f"{figure}: µs of CPU time",
+            [[cpu_s * 1e6 / requests for cpu_s in used] for _, used in turns])
+    return [results for results, _ in turns]
+
+
 def throughput(run: Run, systems: list[System], figure: str, test: Test, pipeline: int,
                requests: int) -> None:
-    """What a server does behind its slice counts, too: until the next one begins."""
-    requests = int(requests * run.scale)
-    times, rates = [], []
-    for turn in range(run.slices):
-        before = [servers.cpu_of(system) for system in systems]
-        rates.append([servers.load(asked(run, systems, i, turn), test, requests, pipeline,
-                                   run.keys)[0] / 1000 for i in range(len(systems))])
-        times.append([(servers.cpu_of(system) - begun) * 1e6 / requests
-                      for system, begun in zip(systems, before)])
-    run.say(f"{figure}, pipeline {pipeline}: µs of CPU time", times)
-    run.say(f"{figure}, pipeline {pipeline}: thousands a second", rates, more_is_better=True)
+    requests, figure = int(requests * run.scale), f"{figure}, pipeline {pipeline}"
+    rates = compare(run, systems, figure, requests, lambda server: servers.load(
+        server, test, requests, pipeline, run.keys)[0] / 1000)
+    run.say(f"{figure}: thousands a second", rates, more_is_better=True)
 
 
-def paced(run: Run, server: Server, connections: int, rate: int, ms: int) -> list[float]:
+def paced(run: Run, server: Server, connections: int, rate: int, ms: int,
+          test: str = "set") -> list[float]:
     """The median and the 99th percentile, in microseconds."""
     numbers = (server.port, connections, rate, ms, run.keys, servers.VALUE_BYTES)
-    said = subprocess.run(["taskset", "-c", servers.LOAD_CORE, PACED_LOAD, *map(str, numbers)],
-                          check=True, stdout=subprocess.PIPE).stdout
+    said = subprocess.run(["taskset", "-c", servers.LOAD_CORE, PACED_LOAD, *map(str, numbers),
+                           test], check=True, stdout=subprocess.PIPE).stdout
     return [float(word) for word in said.split()]
 
 
@@ -271,6 +278,16 @@ def three(run: Run) -> None:
     end(systems)
 
 
+def steady(run: Run) -> None:
+    systems, ms = three_nodes(run, "always"), int(1000 * run.scale)
+    for test, rate in STEADY_RATES.items():
+        figure = f"three nodes, {rate:,} {test.upper()}s a second"
+        medians = compare(run, systems, figure, rate * ms // 1000,
+                          lambda server: paced(run, server, 50, rate, ms, test)[0])
+        run.say(f"{figure}, median: µs", medians)
+    end(systems)
+
+
 def unlogged(run: Run) -> None:
     systems = three_nodes(run)
     for pipeline, requests in ((1, 10_000), (16, 64_000)):
@@ -321,20 +338,15 @@ def mixed_on(run: Run, systems: list[System], figure: str, rounds: int) -> None:
         server.command("SET", "cached", "x" * servers.VALUE_BYTES)
         server.command("RPUSH", "jobs", *map(str, range(100)))
         server.command("SCRIPT", "LOAD", RATE_LIMITER)
-    times, rates = [], []
-    for turn in range(run.slices):
-        before = [servers.cpu_of(system) for system in systems]
-        rates.append([4 * rounds / mixed_load(asked(run, systems, i, turn), rounds) / 1000
-                      for i in range(len(systems))])
-        times.append([(servers.cpu_of(system) - begun) * 1e6 / (4 * rounds)
-                      for system, begun in zip(systems, before)])
-    run.say(f"{figure}: µs of CPU time", times)
+    rates = compare(run, systems, figure, 4 * rounds,
+                    lambda server: 4 * rounds / mixed_load(server, rounds) / 1000)
     run.say(f"{figure}: thousands a second", rates, more_is_better=True)
     end(systems)
 
 
 def mixed(run: Run) -> None:
     mixed_on(run, lone_nodes(run, "everysec"), "mixed", 20_000)
+    mixed_on(run, lone_nodes(run, "always", ours=""), "one node, always, mixed", 10_000)
     mixed_on(run, three_nodes(run, "always"), "three nodes, mixed", 8000)
 
 
@@ -485,10 +497,10 @@ def summary(run: Run) -> None:
     end(systems)
 
 
-PARTS = {part.__name__: part for part in (strings, synced, types, latency, memory, three, unlogged,
-                                          idle, mixed, scripts, zones, pages, threads, applications,
-                                          changes, bloom, sketches, series, json, search, tier,
-                                          etcd, elastic, summary)}
+PARTS = {part.__name__: part for part in (strings, synced, types, latency, memory, three, steady,
+                                          unlogged, idle, mixed, scripts, zones, pages, threads,
+                                          applications, changes, bloom, sketches, series, json,
+                                          search, tier, etcd, elastic, summary)}
 ONLY_IF_NAMED = ("etcd", "elastic", "commands", "summary")
 WITHOUT_TABLE = {"pages", "etcd", "elastic"}
 

@@ -1,12 +1,13 @@
 /*
- * paced_load.c — the latency of SETs that arrive at a fixed rate, whatever the server does.
+ * paced_load.c — the latency of SETs or GETs that arrive at a fixed rate, whatever the server does.
  *
- *     paced_load PORT CONNECTIONS RATE MILLISECONDS KEYS VALUE_BYTES
+ *     paced_load PORT CONNECTIONS RATE MILLISECONDS KEYS VALUE_BYTES set|get
  *
  * Prints the median and the 99th percentile in microseconds.  A request counts from when it was
  * due, and is sent then also if earlier ones are unanswered: so a pause of the server shows in all
  * that it has delayed.  RATE 0: each request is sent when the one before it is answered.  The keys
- * are those of redis-benchmark.  Any reply but +OK ends the program with status 1.
+ * are those of redis-benchmark.  A GET has to find a value of that size, and any unexpected reply
+ * ends the program with status 1.
  */
 #include "base/buffer.h"
 #include "base/mem.h"
@@ -17,10 +18,11 @@
 #include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/epoll.h>
 #include <time.h>
 
-enum { CONNECTIONS_MAX = 256, REQUESTS_MAX = 1 << 24, REPLY_BYTES = 5, PATIENCE_S = 30 };
+enum { CONNECTIONS_MAX = 256, REQUESTS_MAX = 1 << 24, PATIENCE_S = 30 };
 
 static const uint64_t NS_PER_S = 1000000000;
 
@@ -32,7 +34,10 @@ struct load {
     uint64_t *times_ns;              /* of each request: when it was due, then how long it took */
     uint64_t sent, answered;
     struct prng prng;
+    bool is_get;
     struct buffer request;
+    /* Every reply has to look like this, where a 0 stands for any byte. */
+    struct buffer reply;
 };
 
 static void demand(bool holds, const char *what)
@@ -62,12 +67,20 @@ static int dial(uint16_t port)
     return descriptor;
 }
 
+static void append_value(struct buffer *out, uint64_t bytes)
+{
+    buffer_printf(out, "$%" PRIu64 "\r\n%0*d\r\n", bytes, (int)bytes, 0);
+}
+
 static void send_one(struct load *load, uint64_t due_ns)
 {
     load->request.size = 0;
-    buffer_printf(
-        &load->request, "*3\r\n$3\r\nSET\r\n$16\r\nkey:%012" PRIu64 "\r\n$%" PRIu64 "\r\n%0*d\r\n",
-        prng_below(&load->prng, load->keys), load->value_bytes, (int)load->value_bytes, 0);
+    buffer_printf(&load->request, "%s\r\n$16\r\nkey:%012" PRIu64 "\r\n",
+                  load->is_get ? "*2\r\n$3\r\nGET" : "*3\r\n$3\r\nSET",
+                  prng_below(&load->prng, load->keys));
+    if (!load->is_get) {
+        append_value(&load->request, load->value_bytes);
+    }
     ssize_t sent = send(load->descriptors[load->sent % load->connections], load->request.data,
                         load->request.size, MSG_NOSIGNAL);
     demand(sent == (ssize_t)load->request.size, "cannot send");
@@ -82,9 +95,11 @@ static void receive(struct load *load, uint32_t connection)
     demand(size > 0, "the server has closed a connection");
     for (ssize_t i = 0; i < size; i++) {
         uint64_t at = load->heard[connection]++;
-        demand(bytes[i] == "+OK\r\n"[at % REPLY_BYTES], "a reply is not +OK");
-        if (at % REPLY_BYTES == REPLY_BYTES - 1) {
-            uint64_t *time_ns = &load->times_ns[at / REPLY_BYTES * load->connections + connection];
+        uint64_t number = at / load->reply.size, offset = at % load->reply.size;
+        demand(bytes[i] == load->reply.data[offset] || load->reply.data[offset] == '0',
+               "a reply is not the expected one");
+        if (offset == load->reply.size - 1) {
+            uint64_t *time_ns = &load->times_ns[number * load->connections + connection];
             *time_ns = heard_ns - *time_ns;
             load->answered++;
         }
@@ -120,7 +135,8 @@ int main(int argc, char **argv)
 {
     static struct load load;
     uint64_t numbers[6] = { 0 };
-    demand(argc == 7, "usage: paced_load PORT CONNECTIONS RATE MILLISECONDS KEYS VALUE_BYTES");
+    demand(argc == 8,
+           "usage: paced_load PORT CONNECTIONS RATE MILLISECONDS KEYS VALUE_BYTES set|get");
     for (int i = 0; i < 6; i++) {
         numbers[i] = strtoull(argv[i + 1], NULL, 10);
         demand(numbers[i] > 0 || i == 2, "only the rate may be 0");
@@ -129,6 +145,12 @@ int main(int argc, char **argv)
     load.rate = numbers[2];
     load.keys = numbers[4];
     load.value_bytes = numbers[5];
+    load.is_get = strcmp(argv[7], "get") == 0;
+    if (load.is_get) {
+        append_value(&load.reply, load.value_bytes);
+    } else {
+        buffer_printf(&load.reply, "+OK\r\n");
+    }
     demand(load.connections <= CONNECTIONS_MAX, "at most 256 connections");
     load.times_ns = mem_alloc(REQUESTS_MAX * sizeof(*load.times_ns));
     prng_init(&load.prng, now_ns());

@@ -1,13 +1,14 @@
 """servers.py - what every benchmark needs: servers pinned to a core, load on another one, CPU time
 from /proc, and lines of results.
 
-The server under load has core 0 (all processes of a cluster share it), the load has core 1, so that
-they do not take time from each other; what is compared is what the servers used.
+The server under load has one core (all processes of a cluster share it), and the load has another,
+so that they do not take time from each other.  What is compared is what the servers used.
 """
 import atexit
 import binascii
 import contextlib
 import functools
+import glob
 import io
 import os
 import re
@@ -18,7 +19,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Any
+from typing import Any, TypeVar
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path.append(os.path.join(ROOT, "tests", "e2e"))
@@ -34,9 +35,12 @@ os.environ.setdefault("MINIDB_FOUND_ANYWAY", "yes")
 KEYS = 1_000_000
 VALUE_BYTES = 64
 KEY_BYTES = 16
-SERVER_CORE, LOAD_CORE = "0", "1"
+# A container may have other cores than the first two, or only one.
+SERVER_CORE, LOAD_CORE = map(str, (2 * sorted(os.sched_getaffinity(0)))[:2])
 LOGS = tempfile.TemporaryDirectory(prefix="minidb-bench-logs-")
 atexit.register(LOGS.cleanup)
+KERNEL_THREAD = 0x00200000      # PF_KTHREAD, among the flags in /proc/PID/stat
+Result = TypeVar("Result")
 
 # The benchmarks take these from here, because only this module knows where they are.
 Error, bulk, encode, free_port = resp.Error, resp.bulk, resp.encode, server_process.free_port
@@ -189,6 +193,32 @@ def load_command(server: Server, test: str | Sequence[str], requests: int, pipel
 
 def cpu_of(servers: Iterable[Server]) -> float:
     return sum(server.cpu_s() for server in servers)
+
+
+def kernel_threads_ns() -> dict[str, int]:
+    """Returns the CPU time of each of the kernel's threads, such as those that write to disks.  A
+    container sees none."""
+    used = {}
+    for thread in glob.glob("/proc/[0-9]*"):
+        with contextlib.suppress(OSError), open(f"{thread}/stat") as stat:
+            if int(stat.read().rpartition(")")[2].split()[6]) & KERNEL_THREAD:
+                with open(f"{thread}/schedstat") as times:
+                    used[thread] = int(times.read().split()[0])
+    return used
+
+
+def in_turn(systems: Sequence[Sequence[Server]],
+            run_slice: Callable[[int], Result]) -> tuple[list[Result], list[float]]:
+    """Runs a slice of load for each system, and returns the results and each system's CPU time.
+    Its processes count until all slices have ended, so that work behind a slice is not lost.  The
+    kernel's threads count during its own slice."""
+    results, used_s = [], [-cpu_of(system) for system in systems]
+    for at in range(len(systems)):
+        before = kernel_threads_ns()
+        results.append(run_slice(at))
+        used_s[at] += sum(ns - before.get(thread, 0)
+                          for thread, ns in kernel_threads_ns().items()) / 1e9
+    return results, [used + cpu_of(system) for used, system in zip(used_s, systems)]
 
 
 @functools.lru_cache(maxsize=1000)
