@@ -76,8 +76,11 @@ opt_debug   := -Og -g3 -DMINIDB_SLOW_CHECKS
 opt_release := -O2 -g -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3 -fstack-protector-strong -fstack-clash-protection $(hardening_$(CPU))
 opt_asan    := -Og -g1 -Wno-format-truncation -fsanitize=address,undefined -fno-sanitize-recover=all -DMINIDB_SLOW_CHECKS -DMINIDB_LIBC_MALLOC
 opt_tsan    := -O1 -g -fsanitize=thread -DMINIDB_LIBC_MALLOC
-opt_pgo     := $(opt_release) -flto=auto $(if $(TRAIN),-fprofile-generate -fprofile-update=prefer-atomic,\
+opt_pgo     := $(opt_release) -flto=auto $(if $(TRAIN),-g0 -fprofile-generate -fprofile-update=prefer-atomic,\
                -fprofile-use -fprofile-correction -fprofile-partial-training)
+ifeq ($(HOT),all)
+opt_pgo     := -O0 -fprofile-generate# `make hot-files` only counts, and this compiles quickest
+endif
 opt_coverage := $(opt_release)# and tests/coverage/coverage.mk
 fuzz_ubsan  := $(if $(if $(FUZZ_RUNS),$(SOAK),yes),$(comma)undefined)# two fifths of the time to compile
 opt_fuzz    := $(if $(FUZZ_RUNS),-O0,-O1) -g1 -fsanitize=fuzzer-no-link,address$(fuzz_ubsan) -fno-sanitize-recover=all -DMINIDB_SLOW_CHECKS -DMINIDB_LIBC_MALLOC
@@ -97,8 +100,6 @@ WARN   += -Wlogical-op -Wduplicated-cond -Wduplicated-branches -Warith-conversio
 endif
 ifeq ($(VARIANT),pgo)
 WARN   := -w# inlining across files makes the compiler suspect what `release` has been checked for
-gcc_at := $(lastword $(filter-out -%,$(CC)))
-AR     := $(patsubst ./%,%,$(dir $(gcc_at)))$(subst gcc,gcc-ar,$(notdir $(gcc_at)))
 endif
 # In a tarball dist/commit has id and time of the commit; in a checkout git says them.
 COMMIT    := $(shell grep -sv Format dist/commit || git log -1 --format='%H %ct' 2>/dev/null || echo unknown 0)
@@ -178,9 +179,18 @@ $(patsubst %,$(B)/src/%.o,node/main node/host cli/cli): DEFS := -DMINIDB_REVISIO
 $(B)/src/node/main.o: $(B)/revision
 $(B)/revision: FORCE
 	@mkdir -p $(@D); echo $(REVISION) | cmp -s - $@ || echo $(REVISION) > $@
-$(B)/minidb: $(B)/src/node/main.o $(call link,node)
+server_parts := $(B)/src/node/main.o $(call link,node)
+cli_parts    := $(B)/src/cli/cli.o $(call link,cli)
+# The profile-guided build compiles only the server's hot files, and takes all else from `release`.
+ifeq ($(VARIANT),pgo)
+hot_files    := $(if $(filter all,$(HOT)),$(filter-out src/node/main.c,$(foreach l,node $(call need,node),$(srcs_$l))),\
+                $(wildcard $(filter %.c,$(file <dist/hot_files.txt))))
+server_parts := $(hot_files:%.c=$(B)/%.o) $(server_parts:$(B)/%=build/release/%)
+cli_parts    := $(cli_parts:$(B)/%=build/release/%)
+endif
+$(B)/minidb: $(server_parts)
 	$(Q)$(CC) $(FLAGS) $^ $(LDFLAGS) $(LDLIBS) -o $@
-$(B)/minidb-cli: $(B)/src/cli/cli.o $(call link,cli)
+$(B)/minidb-cli: $(cli_parts)
 	$(Q)$(CC) $(FLAGS) $^ $(LDFLAGS) $(LDLIBS) -o $@
 
 ifeq ($(B),build/release)
@@ -216,14 +226,19 @@ arm64:                             ## build for arm64 on another machine: build/
 	@$(MAKE) --no-print-directory $(ARM64) all
 
 # Profile-guided optimisation: build with counters, use it, build again with what they counted.
-.PHONY: pgo
-pgo:                               ## build build/pgo/minidb: optimised for how it is used (about six minutes)
-	@tools/deps.sh build
+.PHONY: pgo training hot-files
+training:
+	@tools/deps.sh check
 	@rm -rf build/pgo
-	@$(MAKE) --no-print-directory VARIANT=pgo CC='$(GCC)' TRAIN=1 build/pgo/minidb
-	@MINIDB=build/pgo/minidb /usr/bin/python3 bench/train.py
-	@$(MAKE) --no-print-directory VARIANT=pgo CC='$(GCC)' build/pgo/minidb build/pgo/minidb-cli
+	@$(MAKE) --no-print-directory $(parallel) build/minidb build/minidb-cli
+	@$(MAKE) --no-print-directory $(parallel) VARIANT=pgo CC='$(GCC)' TRAIN=1 build/pgo/minidb
+	@MINIDB=build/pgo/minidb $(PYTHON) bench/train.py
+pgo: training                      ## build build/pgo/minidb: optimised for how it is used (some minutes more)
+	@$(MAKE) --no-print-directory $(parallel) VARIANT=pgo CC='$(GCC)' build/pgo/minidb build/pgo/minidb-cli
 	@touch build/pgo/trained
+hot-files:                         ## find the files in which the server spends its time, for `make pgo`
+	@$(MAKE) --no-print-directory HOT=all training
+	@$(PYTHON) tools/hot_files.py build/pgo dist/hot_files.txt
 
 include dist/dist.mk
 include tests/tests.mk

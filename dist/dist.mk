@@ -3,7 +3,7 @@
 #   PREFIX    /usr/local; configuration and data lie in /etc and /var/lib, for other prefixes than
 #             /usr and /usr/local below them
 #   DESTDIR   a folder that stands for the root
-#   BUILD     release: not the profile-guided build, which takes minutes when it is not there yet
+#   BUILD     release: not the profile-guided build, which takes some minutes more
 
 PREFIX   ?= /usr/local
 root_of  := $(if $(filter /usr /usr/local,$(PREFIX)),,$(PREFIX))
@@ -40,14 +40,15 @@ refresh_loader = [ -n '$(DESTDIR)' ] || [ ! -w /etc/ld.so.cache ] || /sbin/ldcon
 
 # build/pgo/trained is there when all of `make pgo` went well; it counts while no source is newer.
 is_trained = { [ '$(BUILD)' = pgo ] && [ -f build/pgo/trained ] && \
-             [ -z "$$(find Makefile src -newer build/pgo/trained)" ]; }
+             [ -z "$$(find Makefile src dist/hot_files.txt bench/train.py -newer build/pgo/trained)" ]; }
 
 .PHONY: install uninstall deb programs
 programs:
 	@tools/deps.sh install
-	@$(is_trained) || { [ '$(BUILD)' = pgo ] && $(MAKE) --no-print-directory $(parallel) pgo; } || \
-	  $(MAKE) --no-print-directory $(parallel) all
+	@$(MAKE) --no-print-directory $(parallel) all
 	@$(MAKE) --no-print-directory $(parallel) lib
+	@$(is_trained) || [ '$(BUILD)' != pgo ] || $(MAKE) --no-print-directory pgo || \
+	  echo "the profile-guided build has failed, so the release build takes its place" >&2
 install: programs                  ## install programs, client library, manual, systemd units ... (PREFIX, DESTDIR)
 	@from=build; what="release build"; \
 	if $(is_trained); then from=build/pgo; what="profile-guided build"; fi; \
@@ -92,7 +93,7 @@ ENGINE ?= docker
 IMAGE  ?= minidb
 .PHONY: image
 image:                             ## build the container image (ENGINE=docker|podman|buildah IMAGE=name:tag)
-	$(ENGINE) build --build-arg COMMIT='$(COMMIT)' -f dist/container/Dockerfile -t '$(IMAGE)' .
+	$(ENGINE) build --build-arg COMMIT='$(COMMIT)' --build-arg BUILD='$(BUILD)' -f dist/container/Dockerfile -t '$(IMAGE)' .
 
 # ── Debian packages ─────────────────────────────────────────────────────────────────────────────
 # The version grows with the date of the commit, so that a newer package is an upgrade.
@@ -119,8 +120,8 @@ tarball    := build/dist/minidb-$(VERSION)-linux-$(CPU)
 jemalloc    = $(or $(firstword $(wildcard $(LIB_DIRS:-L%=%/libjemalloc_pic.a) $(shell $(CC) -print-file-name=libjemalloc_pic.a))),-ljemalloc)
 packed_libs = $(patsubst -ljemalloc,$(jemalloc),$(filter-out $(LIB_RPATH),$(LDLIBS)))
 xxhash_h    = $(filter %/xxhash.h,$(shell $(CC) $(FLAGS) -M -include xxhash.h -x c /dev/null))
-$(tarball)/bin/minidb: $(B)/src/node/main.o $(call link,node)
-$(tarball)/bin/minidb-cli: $(B)/src/cli/cli.o $(call link,cli)
+$(tarball)/bin/minidb: $(server_parts)
+$(tarball)/bin/minidb-cli: $(cli_parts)
 $(tarball)/bin/minidb $(tarball)/bin/minidb-cli:
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(FLAGS) $^ -Wl,--compress-debug-sections=zlib,--disable-new-dtags,-rpath,'$$ORIGIN/../lib' $(LDFLAGS) $(packed_libs) -o $@

@@ -29,7 +29,7 @@ $(foreach l,$(LAYERS),$(eval $(call unit_tests,$(l))))
 # Test programs are many, and lld, where there is one, links each in a fraction of the time.
 # But it takes more objects from the archives, and read_your_writes_test replaces some of their functions.
 with_lld := -fuse-ld=lld -Wl,--threads=1,-O0,--build-id=none
-ifneq ($(if $(CROSS)$(filter pgo,$(VARIANT)),,$(shell command -v ld.lld)),)
+ifneq ($(if $(CROSS),,$(shell command -v ld.lld)),)
 $(B)/tests/% $(B)/sim/% $(B)/mutants/% $(B)/fuzz/%: \
   override LDFLAGS += $(if $(filter %/read_your_writes_test,$@),,$(with_lld))
 endif
@@ -280,7 +280,8 @@ chaos-overload: all                ## more load than the machine can take: nobod
 bench: all                         ## minidb beside Valkey and Redis: processor time, throughput, latency, memory (ARGS=--quick)
 	@tools/deps.sh bench
 	@$(MAKE) --no-print-directory -f Makefile -f bench/bench.mk $(addprefix $(B)/bench/,paced_load application_load cluster_load feed_lag zones.so slow_reads.so)
-	@$(PYTHON) bench/compare.py $(ARGS)
+	@$(is_trained) || [ '$(BUILD)' != pgo ] || $(MAKE) --no-print-directory pgo
+	@MINIDB=$${MINIDB:-build/$(BUILD)/minidb} $(PYTHON) bench/compare.py $(ARGS)
 model: all                         ## a model of the requests a second of 3 to 27 nodes (ARGS=--fit measures its costs)
 	@tools/deps.sh bench
 	@$(MAKE) --no-print-directory -f Makefile -f bench/bench.mk $(addprefix $(B)/bench/,model_run cluster_load sends.so)

@@ -44,7 +44,7 @@ check() {
 # conda-forge's GCC is made for conda's own libraries.  This one builds against the system's, and
 # its programs need nothing of it when they run, unless they have a sanitizer.
 install() {
-    local home=$1/lib/gcc-$gcc_version cpu tools specs tool
+    local home=$1/lib/gcc-$gcc_version cpu tools specs
     cpu=$(uname -m) tools=$home/bin/$(uname -m)-conda-linux-gnu
     rm -rf "$home" "$home.downloads"
     micromamba create -q -y -r "$home.downloads" -p "$home" --override-channels -c conda-forge \
@@ -54,9 +54,7 @@ install() {
     sed -i 's/%{!static:-rpath /%{fsanitize=*:-rpath /' "$specs"
     printf '\n*multilib:\n.:../lib:%s-linux-gnu ;\n\n' "$cpu" >>"$specs" # Debian's folders
     mkdir -p "$1/bin"
-    for tool in gcc-ar gcov; do
-        ln -sf "$tools-$tool" "$1/bin/$tool-$gcc_version"
-    done
+    ln -sf "$tools-gcov" "$1/bin/gcov-$gcc_version"
     printf '#!/bin/sh\nexec %q --sysroot=/ "$@"\n' "$tools-gcc" |
         command install /dev/stdin "$1/bin/gcc-$gcc_version"
 }

@@ -13,12 +13,14 @@ WORKDIR /src
 COPY tools tools
 RUN apt-get update \
  && apt-get install -y --no-install-recommends ca-certificates \
- && tools/deps.sh build
+ && tools/deps.sh check
 COPY . .
 # Id and time of the commit, for `minidb --version`: git log -1 --format='%H %ct'
 ARG COMMIT=
-RUN make -j"$(nproc)" ${COMMIT:+"COMMIT=$COMMIT"} all \
- && install -D -t /out build/minidb build/minidb-cli \
+# The build is profile-guided, like the packages.  `release` skips that.
+ARG BUILD=pgo
+RUN make -j"$(nproc)" ${COMMIT:+"COMMIT=$COMMIT"} "$([ "$BUILD" = pgo ] && echo pgo || echo all)" \
+ && install -D -t /out "build/$BUILD/minidb" "build/$BUILD/minidb-cli" \
  && objcopy --compress-debug-sections /out/minidb \
  && strip --strip-debug /out/minidb-cli \
  && install dist/offsite.sh /out/minidb-offsite \
