@@ -10,6 +10,7 @@ figure divided by that one, and its range over the slices.
   strings   GET and SET; the others keep nothing on disk, minidb syncs its log every second
   synced    SETs on one node with its default, beside others that also sync every write; then the
             same with appendfsync everysec on all
+  protocol  SETs of a page of HTML in the JSON protocol, beside RESP at the others; with everysec
   types     one collection that grows; all write a log, and sync it every second
   latency   SETs at a fixed rate, also while a snapshot is taken
   memory    bytes a key
@@ -53,6 +54,7 @@ import threading
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+from json import dumps as json_dumps
 from typing import Union
 
 import application_bench
@@ -78,6 +80,7 @@ PACED_LOAD = os.path.join(servers.ROOT, "build/release/bench/paced_load")
 RATE = 20_000       # SETs a second
 STEADY_RATES = {"get": 10_000, "set": 5000}
 MIXED_DEPTH = 100
+PAGE = ('<li><a href="/articles/2027">An article with an ordinary title</a></li>\n' * 90)[:6000]
 LIMITED_KEYS = 10_000   # of the rate limiter
 IDLE_KEYS, IDLE_S = 100_000, 7
 RATE_LIMITER = ("local n = redis.call('INCR', KEYS[1]) "
@@ -204,6 +207,28 @@ def synced(run: Run) -> None:
                 [[paced(run, server, 1, 0, int(200 * run.scale))[0] for server, in systems]
                  for _ in range(run.slices)])
         end(systems)
+
+
+def pages_load(server: Server, pipeline: int, requests: int) -> float:
+    """Sends minidb lines of JSON, and the others the same in RESP.  Returns the seconds it took."""
+    words = [["SET", f"page:{i}", PAGE] for i in range(pipeline)]
+    data = b"".join(json_dumps({"args": each}).encode() + b"\n" if server.name == "minidb"
+                    else encode(each) for each in words)
+    began = time.monotonic()
+    with server.connect() as connection, connection.makefile("rb") as replies:
+        for _ in range(requests // pipeline):
+            connection.sendall(data)
+            if not all(b"OK" in replies.readline() for _ in words):
+                sys.exit(f"{server.name} has refused a SET")
+    return time.monotonic() - began
+
+
+def protocol(run: Run) -> None:
+    systems, requests = lone_nodes(run, "everysec"), int(4000 * run.scale)
+    for pipeline in (1, 16):
+        compare(run, systems, f"SET of 6 kB in JSON, pipeline {pipeline}", requests,
+                lambda server: pages_load(server, pipeline, requests))
+    end(systems)
 
 
 def types(run: Run) -> None:
@@ -497,10 +522,10 @@ def summary(run: Run) -> None:
     end(systems)
 
 
-PARTS = {part.__name__: part for part in (strings, synced, types, latency, memory, three, steady,
-                                          unlogged, idle, mixed, scripts, zones, pages, threads,
-                                          applications, changes, bloom, sketches, series, json,
-                                          search, tier, etcd, elastic, summary)}
+PARTS = {part.__name__: part for part in (
+    strings, synced, protocol, types, latency, memory, three, steady, unlogged, idle, mixed,
+    scripts, zones, pages, threads, applications, changes, bloom, sketches, series, json, search,
+    tier, etcd, elastic, summary)}
 ONLY_IF_NAMED = ("etcd", "elastic", "commands", "summary")
 WITHOUT_TABLE = {"pages", "etcd", "elastic"}
 

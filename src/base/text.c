@@ -431,6 +431,49 @@ static size_t utf8_sequence(const unsigned char *at, size_t left)
     return overlong || surrogate || too_large ? 0 : size;
 }
 
+size_t text_from_hundredths(double value, char *out)
+{
+    double scaled = fabs(value) < 1e13 ? fabs(value) * 100 : 1e15;
+    /* This sum has no bits for a fraction, so it rounds as printf does, and needs no libm. */
+    double shifted = scaled + 0x1p52;
+    uint64_t hundredths = (uint64_t)(shifted - 0x1p52);
+    size_t size = 0;
+    if (value < 0) {
+        out[size++] = '-';
+    }
+    size += text_from_u64(hundredths / 100, out + size);
+    out[size++] = '.';
+    out[size++] = (char)('0' + hundredths / 10 % 10);
+    out[size++] = (char)('0' + hundredths % 10);
+    return size;
+}
+
+void text_copy(char *out, size_t size, const char *text)
+{
+    size_t length = strnlen(text, size - 1);
+    memcpy(out, text, length);
+    out[length] = '\0';
+}
+
+const char *text_find_special(const char *at, const char *end, unsigned char bound, char one,
+                              char other)
+{
+    typedef unsigned char block __attribute__((vector_size(16)));
+    typedef uint64_t halves __attribute__((vector_size(16)));
+    for (block bytes; end - at >= (ptrdiff_t)sizeof(bytes); at += sizeof(bytes)) {
+        memcpy(&bytes, at, sizeof(bytes));
+        halves found = (halves)((bytes < bound) | (bytes == (unsigned char)one) |
+                                (bytes == (unsigned char)other));
+        if ((found[0] | found[1]) != 0) {
+            break;
+        }
+    }
+    while (at < end && (unsigned char)*at >= bound && *at != one && *at != other) {
+        at++;
+    }
+    return at;
+}
+
 bool text_is_utf8(struct slice text)
 {
     const unsigned char *at = (const unsigned char *)text.data;

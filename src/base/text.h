@@ -8,8 +8,9 @@
 #include <stdint.h>
 
 enum {
-    TEXT_I64_BYTES_MAX = 21,     /* sign, 19 digits, room for a NUL */
-    TEXT_DOUBLE_BYTES_MAX = 32,  /* shortest form that reads back equal */
+    TEXT_I64_BYTES_MAX = 21,    /* sign, 19 digits, room for a NUL */
+    TEXT_DOUBLE_BYTES_MAX = 32, /* shortest form that reads back equal */
+    TEXT_HUNDREDTHS_BYTES_MAX = TEXT_I64_BYTES_MAX + 1,
     TEXT_DOUBLE_DIGITS_MAX = 17, /* digits that identify any double */
 };
 
@@ -44,6 +45,13 @@ bool text_to_bytes(struct slice text, uint64_t *out);
 /* Writes the digits (no NUL); returns their count, at most TEXT_I64_BYTES_MAX - 1. */
 size_t text_from_i64(int64_t value, char *out);
 size_t text_from_u64(uint64_t value, char *out);
+/* Writes a value of at most 1e13 with two decimal places, faster than "%.2f" does.  No NUL. */
+size_t text_from_hundredths(double value, char *out);
+/* Copies a text into `size` bytes, cut so that its NUL fits. */
+void text_copy(char *out, size_t size, const char *text);
+/* Returns the first byte from `at` on that is `one`, `other` or below `bound`, or else `end`. */
+const char *text_find_special(const char *at, const char *end, unsigned char bound, char one,
+                              char other);
 /* Shortest decimal that reads back to the same double; inf, -inf, nan; integers without a point. No
  * NUL. */
 size_t text_from_double(double value, char *out);

@@ -3,6 +3,7 @@
  */
 #include "document/json_text_scanner.h"
 
+#include "base/json_string.h"
 #include "base/text.h"
 #include "document/paged_json_format.h"
 
@@ -249,38 +250,14 @@ void doc_quote(struct buffer *out, struct slice bytes)
     buffer_append_byte(out, '"');
 }
 
-static void append_code_point(struct buffer *out, int32_t code)
-{
-    char bytes[4];
-    size_t size = (size_t)utf8proc_encode_char(code, (utf8proc_uint8_t *)bytes);
-    doc_escape(out, slice_make(bytes, size));
-}
-
-static int32_t code_unit(const char *at, const char *end)
-{
-    return end - at >= 2 && at[0] == '\\' && at[1] == 'u' ? doc_hex(at + 2, end, 4) : -1;
-}
-
 const char *doc_take_escape(const char *at, const char *end, char quote, struct buffer *out)
 {
-    enum { HIGH = 0xd800, LOW = 0xdc00, SURROGATES = 0x400 };
-    if (end - at >= 2 &&
-        (at[1] == quote || at[1] == '\\' || at[1] == '/' || unescaped(at[1]) != at[1])) {
-        append_code_point(out, unescaped(at[1]));
-        return at + 2;
+    int32_t code_point = 0;
+    at = json_escape_read(at, end, quote, &code_point);
+    if (at != NULL) {
+        char bytes[4];
+        size_t size = (size_t)utf8proc_encode_char(code_point, (utf8proc_uint8_t *)bytes);
+        doc_escape(out, slice_make(bytes, size));
     }
-    int32_t code = code_unit(at, end);
-    if (code < 0 || (code >= LOW && code < LOW + SURROGATES)) {
-        return NULL;
-    }
-    if (code >= HIGH && code < LOW) {
-        at += 6;
-        int32_t low = code_unit(at, end);
-        if (low < LOW || low >= LOW + SURROGATES) {
-            return NULL;
-        }
-        code = 0x10000 + (code - HIGH) * SURROGATES + (low - LOW);
-    }
-    append_code_point(out, code);
-    return at + 6;
+    return at;
 }

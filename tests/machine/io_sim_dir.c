@@ -14,7 +14,7 @@
 
 #include <stdio.h>
 
-static char *text_copy(const char *text)
+static char *path_copy(const char *text)
 {
     size_t size = strlen(text) + 1;
     char *copy = mem_alloc(size);
@@ -124,7 +124,7 @@ void sim_names_set(struct sim_names *names, const char *path, struct sim_inode *
     names->list = sim_array_grow(names->list, names->count, &names->capacity, sizeof(*names->list));
     memmove(&names->list[place + 1], &names->list[place],
             (names->count - place) * sizeof(*names->list));
-    names->list[place] = (struct sim_name){ .path = text_copy(path), .inode = inode };
+    names->list[place] = (struct sim_name){ .path = path_copy(path), .inode = inode };
     names->count += 1;
 }
 
@@ -213,8 +213,8 @@ void sim_dir_change(struct sim_disk *disk, const char *path, const char *path_fr
     disk->changes = sim_array_grow(disk->changes, disk->changes_count, &disk->changes_capacity,
                                    sizeof(*disk->changes));
     disk->changes[disk->changes_count++] = (struct sim_change){
-        .path = text_copy(path),
-        .path_from = path_from != NULL ? text_copy(path_from) : NULL,
+        .path = path_copy(path),
+        .path_from = path_from != NULL ? path_copy(path_from) : NULL,
         .inode = inode != NULL ? sim_inode_ref(inode) : NULL,
         .sequence = ++disk->sequence,
     };

@@ -44,7 +44,7 @@ struct table {
 /* ── cells ───────────────────────────────────────────────────────────────────────────────────── */
 
 /* Copies one line of printable text, at most `width_max` characters. */
-static uint32_t text_copy(struct buffer *out, struct slice text, uint32_t width_max)
+static uint32_t cell_copy(struct buffer *out, struct slice text, uint32_t width_max)
 {
     uint32_t width = 0;
     for (size_t i = 0; i < text.size; i++) {
@@ -65,7 +65,7 @@ static void cell_add(struct table *table, struct slice text, bool is_number)
     ARRAY_RESERVE(table->cells, table->count, table->capacity, 64);
     struct cell *cell = &table->cells[table->count++];
     cell->at = (uint32_t)table->text.size;
-    cell->width = text_copy(&table->text, text,
+    cell->width = cell_copy(&table->text, text,
                             table->has_sentences ? SENTENCE_COLUMNS_MAX : CELL_COLUMNS_MAX);
     cell->size = (uint32_t)table->text.size - cell->at;
     cell->is_number = is_number;
@@ -304,12 +304,12 @@ static void zone_print(struct buffer *out, const struct cli_reply *reply, struct
         count++;
         if (!slice_equal_nocase(cli_field(reply, at, "state"), "ALIVE") && ++missed <= NAMED_MAX) {
             buffer_append_byte(&names, ' ');
-            (void)text_copy(&names, cli_field(reply, at, "id"), CELL_COLUMNS_MAX);
+            (void)cell_copy(&names, cli_field(reply, at, "id"), CELL_COLUMNS_MAX);
         }
     }
     if (zone.size > 0) {
         buffer_append_text(out, "zone ");
-        (void)text_copy(out, zone, CELL_COLUMNS_MAX);
+        (void)cell_copy(out, zone, CELL_COLUMNS_MAX);
         buffer_append_text(out, ": ");
     }
     buffer_printf(out, "%u node%s, ", count, count == 1 ? "" : "s");
@@ -361,11 +361,11 @@ static void node_notes_print(struct buffer *out, const struct cli_reply *reply, 
             line = out->size;
         }
         if (out->size == line) {
-            (void)text_copy(out, cli_field(reply, map, "id"), CELL_COLUMNS_MAX);
+            (void)cell_copy(out, cli_field(reply, map, "id"), CELL_COLUMNS_MAX);
             buffer_append_byte(out, ':');
         }
         buffer_printf(out, " %s=", usual[i][0]);
-        (void)text_copy(out, buffer_slice(&value), CELL_COLUMNS_MAX);
+        (void)cell_copy(out, buffer_slice(&value), CELL_COLUMNS_MAX);
     }
     buffer_append_text(out, out->size > line ? "\n" : "");
     buffer_free(&value);
@@ -787,7 +787,7 @@ static bool all_nodes_print(struct buffer *out, const struct cli_reply *reply,
         struct cli_reply own = inner_reply(reply, value);
         const struct cli_node *root = &own.nodes[0];
         if (root->kind == CLI_ERROR || (cli_is_aggregate(root) && root->count == 0)) {
-            (void)text_copy(&rest, node, CELL_COLUMNS_MAX);
+            (void)cell_copy(&rest, node, CELL_COLUMNS_MAX);
             buffer_append_text(&rest, root->kind == CLI_ERROR ? ": (error) " : ": (empty)");
             if (root->kind == CLI_ERROR) {
                 cli_print_cell(&rest, &own, 0);
@@ -795,7 +795,7 @@ static bool all_nodes_print(struct buffer *out, const struct cli_reply *reply,
             buffer_append_byte(&rest, '\n');
         } else if (!rows_add(&table, &own, &node, args, count)) {
             buffer_append_text(&rest, has_table || table.count > 0 ? "\n" : "");
-            (void)text_copy(&rest, node, CELL_COLUMNS_MAX);
+            (void)cell_copy(&rest, node, CELL_COLUMNS_MAX);
             buffer_append_text(&rest, ":\n");
             has_table = is_whole = one_node_print(&rest, &own, args, count);
         }

@@ -3,9 +3,12 @@
  *
  * A line is found, its nesting is measured without recursion, and only then jansson sees it.  It
  * would make 1.1 of 1.10 and nothing of 12345678901234567890, so in its copy of the line each
- * number is replaced by the place where it stands: a number is always the text that was sent.  The
- * document lives for one call: what the request needs is copied into the arena.  A member nobody
- * knows is an error: a misspelled "consistency" must not silently weaken a read.
+ * number is replaced by the place where it stands: a number is always the text that was sent.
+ * jansson also takes 140 instructions for each byte of a string.  So a long string is decoded here,
+ * stands in that copy as a negative number, and is put into the document afterwards.
+ *
+ * The document lives for one call: what the request needs is copied into the arena.  A member
+ * nobody knows is an error: a misspelled "consistency" must not silently weaken a read.
  *
  * Read next: protocol_json.h, conn.c.
  */
@@ -13,6 +16,7 @@
 
 #include "base/assert.h"
 #include "base/buffer.h"
+#include "base/json_string.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/text.h"
@@ -20,6 +24,8 @@
 
 #include <jansson.h>
 #include <stdio.h>
+
+enum { LONG_STRING_BYTES = 24 };
 
 /* What is being decoded, and into what. */
 struct json_decoding {
@@ -29,6 +35,9 @@ struct json_decoding {
     struct parsed_request *request;
     struct slice line;
     json_t *root;
+    /* The long strings of the line, decoded, or NULL if it has none.  The number -n stands for the
+     * n-th of them. */
+    json_t *long_strings;
 };
 
 static enum parse_result parse_line(struct json_decoding *decoding, struct slice line);
@@ -86,29 +95,74 @@ enum parse_result json_parse(struct json_parser *parser, struct slice input,
         parser->is_skipping = newline == NULL;
         return newline == NULL ? PARSE_SKIP : PARSE_ERROR;
     }
-    struct json_decoding decoding = { parser, limits, arena, out_request, { 0 }, NULL };
+    struct json_decoding decoding = {
+        .parser = parser, .limits = limits, .arena = arena, .request = out_request
+    };
     return parse_line(&decoding, (struct slice){ input.data, size });
 }
 
 /* ── a line ──────────────────────────────────────────────────────────────────────────────────── */
 
-static bool is_blank(struct slice line)
+static size_t blanks_in_front(struct slice text)
 {
-    for (size_t i = 0; i < line.size; i++) {
-        if (line.data[i] != ' ' && line.data[i] != '\t' && line.data[i] != '\r') {
-            return false;
-        }
+    size_t at = 0;
+    while (at < text.size &&
+           (text.data[at] == ' ' || text.data[at] == '\t' || text.data[at] == '\r')) {
+        at++;
     }
-    return true;
+    return at;
 }
 
 /* Where the string that begins at `at` ends. */
 static size_t string_end(struct slice line, size_t at)
 {
-    for (at++; at < line.size && line.data[at] != '"'; at++) {
-        at += line.data[at] == '\\' ? 1 : 0;
+    const char *end = line.data + line.size;
+    const char *next = line.data + at + 1;
+    while ((next = text_find_special(next, end, 0, '"', '\\')) < end && *next != '"') {
+        next += end - next > 1 ? 2 : 1;
     }
-    return at;
+    return (size_t)(next - line.data);
+}
+
+static bool is_member_name(struct slice line, size_t closing_quote)
+{
+    struct slice rest = slice_make(line.data + closing_quote + 1, line.size - closing_quote - 1);
+    size_t blanks = blanks_in_front(rest);
+    return blanks < rest.size && rest.data[blanks] == ':';
+}
+
+/* Returns false if the string between these quotes is left to jansson, because it is short, is the
+ * name of a member, or is malformed. */
+static bool long_string_take(struct json_decoding *decoding, struct slice line, size_t opening,
+                             size_t closing)
+{
+    struct slice body = slice_make(line.data + opening + 1, closing - opening - 1);
+    if (body.size < LONG_STRING_BYTES || closing == line.size || is_member_name(line, closing)) {
+        return false;
+    }
+    CLEANUP(buffer_free) struct buffer text = { 0 };
+    if (!json_string_decode(body, &text)) {
+        return false;
+    }
+    decoding->long_strings = decoding->long_strings != NULL ? decoding->long_strings : json_array();
+    return json_array_append_new(decoding->long_strings,
+                                 json_stringn_nocheck(text.data, text.size)) == 0;
+}
+
+/* Returns the value with its long strings in their places.  The caller gets a reference. */
+static json_t *long_strings_restore(const json_t *strings, json_t *value)
+{
+    if (json_is_real(value) && json_real_value(value) < 0) {
+        return json_incref(json_array_get(strings, (size_t)-json_real_value(value) - 1));
+    }
+    for (size_t i = 0; i < json_array_size(value); i++) {
+        (void)json_array_set_new(value, i, long_strings_restore(strings, json_array_get(value, i)));
+    }
+    for (void *at = json_object_iter(value); at != NULL; at = json_object_iter_next(value, at)) {
+        (void)json_object_iter_set_new(value, at,
+                                       long_strings_restore(strings, json_object_iter_value(at)));
+    }
+    return json_incref(value);
 }
 
 /* Everything from `at` that a number can be made of. */
@@ -152,16 +206,26 @@ static bool is_number(struct slice text)
     return ok && at == end;
 }
 
-/* Copies the line with the place of each number instead of the number.  False where the nesting
- * becomes deeper than JSON_DEPTH_MAX: an error. */
-static bool replace_numbers(struct json_decoding *decoding, struct slice line, struct buffer *out)
+/* Copies the line, with its numbers and long strings replaced.  False where the nesting becomes
+ * deeper than JSON_DEPTH_MAX: an error. */
+static bool replace_values(struct json_decoding *decoding, struct slice line, struct buffer *out)
 {
     unsigned depth = 0;
     size_t copied = 0;
     for (size_t i = 0; i < line.size; i++) {
         char c = line.data[i];
         if (c == '"') {
-            i = string_end(line, i);
+            size_t closing = string_end(line, i);
+            if (long_string_take(decoding, line, i, closing)) {
+                /* The spaces keep the number apart from whatever a malformed line has there. */
+                buffer_append(out, line.data + copied, i - copied);
+                buffer_append_text(out, " -");
+                out->size += text_from_u64(json_array_size(decoding->long_strings),
+                                           buffer_reserve(out, TEXT_I64_BYTES_MAX));
+                buffer_append_byte(out, ' ');
+                copied = closing + 1;
+            }
+            i = closing;
         } else if (c == '{' || c == '[') {
             if (++depth > JSON_DEPTH_MAX) {
                 return json_fail(decoding->parser, "JSON nested deeper than %d levels at byte %zu",
@@ -197,18 +261,23 @@ static enum parse_result parse_line(struct json_decoding *decoding, struct slice
         memcmp(line.data, byte_order_mark, sizeof(byte_order_mark)) == 0) {
         line = slice_make(line.data + sizeof(byte_order_mark), line.size - sizeof(byte_order_mark));
     }
-    if (is_blank(line)) {
+    if (blanks_in_front(line) == line.size) {
         return PARSE_SKIP;
     }
-    struct buffer replaced = { 0 };
-    if (!replace_numbers(decoding, line, &replaced)) {
-        buffer_free(&replaced);
+    CLEANUP(buffer_free) struct buffer replaced = { 0 };
+    json_error_t error;
+    bool is_shallow = replace_values(decoding, line, &replaced);
+    json_t *root = is_shallow ? load(buffer_slice(&replaced), &error) : NULL;
+    decoding->line = line;
+    decoding->root = root;
+    if (root != NULL && decoding->long_strings != NULL) {
+        decoding->root = long_strings_restore(decoding->long_strings, root);
+        json_decref(root);
+    }
+    json_decref(decoding->long_strings);
+    if (!is_shallow) {
         return PARSE_ERROR;
     }
-    json_error_t error;
-    decoding->line = line;
-    decoding->root = load(buffer_slice(&replaced), &error);
-    buffer_free(&replaced);
     if (decoding->root == NULL) {
         json_decref(load(line, &error)); /* says it in the words of the client */
         (void)json_fail(decoding->parser, "invalid JSON at byte %d: %s", error.position,

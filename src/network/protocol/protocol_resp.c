@@ -473,10 +473,18 @@ static char escaped_byte(char c)
     }
 }
 
+/* Copies the bytes up to `stop`, and returns `stop`. */
+static const char *split_copy(const char *p, const char *stop, char **to)
+{
+    *to = mempcpy(*to, p, (size_t)(stop - p));
+    return stop;
+}
+
 /* Unquotes from behind the opening quote to behind the closing one; NULL when there is none. */
 static const char *split_quoted(const char *p, const char *end, char quote, char **to)
 {
-    for (; p < end && *p != quote; p++) {
+    for (; (p = split_copy(p, text_find_special(p, end, 0, quote, '\\'), to)) < end && *p != quote;
+         p++) {
         char c = *p;
         if (c == '\\' && quote == '\'' && end - p > 1 && p[1] == '\'') {
             c = *++p;
@@ -520,7 +528,8 @@ static int64_t split_line(struct slice line, void *room)
             return count;
         }
         char *word = to;
-        while (p < end && !is_space(*p)) {
+        while ((p = split_copy(p, text_find_special(p, end, ' ' + 1, '"', '\''), &to)) < end &&
+               !is_space(*p)) {
             if (*p == '"' || *p == '\'') {
                 p = split_quoted(p + 1, end, *p, &to);
                 if (p == NULL) {

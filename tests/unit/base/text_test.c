@@ -309,6 +309,33 @@ static bool glob_twin(const char *p, size_t p_size, const char *t, size_t t_size
     return match && glob_twin(p + used, p_size - used, t + 1, t_size - 1, nocase);
 }
 
+TEST(hundredths_are_those_of_printf)
+{
+    struct prng prng;
+    prng_init(&prng, 3);
+    for (unsigned round = 0; round < 20000; round++) {
+        /* Such values have no rounding error when they are multiplied by 100, and many are ties. */
+        double value = ((double)prng_below(&prng, 1 << 24) - 1000) / (1 << prng_below(&prng, 11));
+        char ours[TEXT_HUNDREDTHS_BYTES_MAX], theirs[32];
+        (void)snprintf(theirs, sizeof(theirs), "%.2f", value);
+        CHECK(slice_equal(slice_make(ours, text_from_hundredths(value, ours)), slice_from(theirs)));
+    }
+}
+
+TEST(a_special_byte_is_found_at_every_place)
+{
+    static const char specials[] = { '"', '\\', '\0', '\x1f' };
+    char text[50];
+    for (size_t size = 0; size <= sizeof(text); size++) {
+        for (size_t at = 0; at < sizeof(text); at++) {
+            memset(text, at % 2 == 0 ? ' ' : '\xff', sizeof(text));
+            text[at] = specials[(at + size) % sizeof(specials)];
+            CHECK(text_find_special(text, text + size, ' ', '"', '\\') ==
+                  text + (at < size ? at : size));
+        }
+    }
+}
+
 TEST(glob_table)
 {
     static const struct {

@@ -270,13 +270,15 @@ TEST(a_line_that_is_too_long_is_skipped)
            &limits, "[PING];Protocol error: a line has more than 40 bytes;[GET][k];more");
 }
 
-/* What jansson takes for JSON is JSON here, wherever numbers stand in it, and says the same. */
+/* What jansson takes for JSON is JSON here, wherever numbers and long strings stand in it, and says
+ * the same. */
 TEST(agrees_with_jansson)
 {
     static const char marks[] = "{}[]\",:\\ 0-.eEu+dDa9ntf";
     static const char seed_text[] =
         "{ \"id\" : null,\"args\":[\"a\\n\\u00e9 7\\/\",-1.5e+3,0,-20.25,0.1"
-        ",\"1\",1E9,{\"base64\":\"\"}]}";
+        ",\"1\",1E9,{\"base64\":\"\"},\"long: \\\"\\ud83d\\ude00\\u0000\\t \xc3\xa9 \\\\ -1\" ,"
+        "\"and a second one that is long\",2]}";
     struct prng prng;
     struct arena arena = { 0 };
     unsigned taken = 0;
@@ -331,6 +333,18 @@ TEST(agrees_with_jansson)
     }
     CHECK(taken > 10000);
     arena_free(&arena);
+}
+
+TEST(long_strings_stand_wherever_short_ones_may)
+{
+#define LONG "a text of more than 24 bytes"
+    expect(slice_from("{\"id\":\"" LONG "\",\"command\":\"ECHO '" LONG "'\"}\n"), &open_limits,
+           "#\"" LONG "\" [ECHO][" LONG "];more");
+    expect(slice_from("{\"args\":[{\"json\":{\"" LONG "\" :[\"" LONG "\\u0041\",-7]}}]}\n"),
+           &open_limits, "[{\"" LONG "\":[\"" LONG "A\",-7]}];more");
+    expect(slice_from("{\"" LONG "\":1}\n"), &open_limits, BAD("unknown member \"" LONG "\""));
+    expect(slice_from("\"" LONG "\"\n"), &open_limits, BAD("a request must be a JSON object"));
+#undef LONG
 }
 
 TEST(limits)
