@@ -60,8 +60,7 @@ static struct slice line_take(struct slice *left, char kind)
 
 /* Stores the watched keys' versions in the connection's transaction.  Returns an error message if
  * that fails, or else NULL. */
-static const char *versions_keep(struct transaction *transaction, const struct watching *watching,
-                                 struct slice resp)
+static const char *versions_keep(const struct watching *watching, struct slice resp)
 {
     uint64_t count = 0;
     if (!text_to_u64(line_take(&resp, '*'), &count) || count != watching->count) {
@@ -73,11 +72,9 @@ static const char *versions_keep(struct transaction *transaction, const struct w
         if (!text_to_u64(text, &version)) {
             return "ERR a partition sent a malformed reply";
         }
-        struct slice words[] = { slice_from("watch"), watching->keys[i], text };
-        if (!transaction_add(transaction, &transaction->watches, ARRAY_COUNT(words), words)) {
+        if (!transaction_watch(conn_info(watching->client.client.conn), watching->keys[i], text)) {
             return "ERR the watched keys are too large; watch fewer";
         }
-        transaction->keys++;
     }
     return NULL;
 }
@@ -92,7 +89,7 @@ void watching_answered(struct answers *answers, struct watching *watching, struc
     const char *wrong = NULL;
     bool is_wanted = transaction->unwatched == watching->unwatched;
     if (resp.data[0] != '-' && is_wanted) {
-        wrong = versions_keep(transaction, watching, resp);
+        wrong = versions_keep(watching, resp);
     }
     if (is_wanted && (resp.data[0] == '-' || wrong != NULL)) {
         transaction_lose_watch(conn_info(conn));

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/features.h"
+#include "base/text.h"
 #include "base/version.h"
 #include "config/config_tls.h"
 #include "io/io.h"
@@ -23,8 +24,8 @@ enum { NS_PER_MS = 1000000 };
 
 void cluster_client_host_set(const struct cluster *cluster, struct member *member, const char *host)
 {
-    (void)snprintf(member->client_host, sizeof(member->client_host), "%s",
-                   cluster->meta.is_outside ? "" : host);
+    text_copy(member->client_host, sizeof(member->client_host),
+              cluster->meta.is_outside ? "" : host);
 }
 
 void cluster_self(const struct cluster *cluster, struct member *out)
@@ -43,9 +44,9 @@ void cluster_self(const struct cluster *cluster, struct member *out)
         .weight = (uint8_t)config->weight,
         .state = MEMBER_ACTIVE,
     };
-    (void)snprintf(out->id, sizeof(out->id), "%s", cluster->meta.node_id);
-    (void)snprintf(out->host, sizeof(out->host), "%s", host != NULL ? host : "");
-    (void)snprintf(out->zone, sizeof(out->zone), "%s", config->zone);
+    text_copy(out->id, sizeof(out->id), cluster->meta.node_id);
+    text_copy(out->host, sizeof(out->host), host != NULL ? host : "");
+    text_copy(out->zone, sizeof(out->zone), config->zone);
     cluster_client_host_set(cluster, out, config->announce_client_host);
 }
 
@@ -122,9 +123,8 @@ void cluster_hello(const struct cluster *cluster, struct peer_hello *out)
     memcpy(out->node, self.id, sizeof(out->node));
     memcpy(out->host, self.host, sizeof(out->host));
     memcpy(out->zone, self.zone, sizeof(out->zone));
-    (void)snprintf(out->client_host, sizeof(out->client_host), "%s",
-                   cluster->config->announce_client_host);
-    (void)snprintf(out->version, sizeof(out->version), "%s", MINIDB_VERSION);
+    text_copy(out->client_host, sizeof(out->client_host), cluster->config->announce_client_host);
+    text_copy(out->version, sizeof(out->version), MINIDB_VERSION);
     for (size_t i = 0; cluster_has_id(cluster) && i < sizeof(cluster->meta.cluster_id); i++) {
         (void)snprintf(out->cluster + 2 * i, 3, "%02x", cluster->meta.cluster_id[i]);
     }

@@ -23,6 +23,7 @@
 #include "partition/snapshot/snapshot_transfer.h"
 #include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
+#include "request/exec/block/block.h"
 #include "request/exec/forward/forward.h"
 #include "request/exec/txn/txn.h"
 #include "request/route/pop_redelivery.h"
@@ -67,25 +68,31 @@ static void facts_of_changes(const struct node *node, struct host_facts *out)
     out->backlog.kept_s = shard->now_ms > since_ms ? (shard->now_ms - since_ms) / 1000 : 0;
 }
 
-static void facts_of_usage(const struct node *node, struct host_facts *out)
+static void facts_of_cpu(const struct node *node, struct host_facts *out)
 {
-    struct io_usage usage;
+    /* A simulation must not depend on the real CPU time. */
+    struct io_cpu_times times =
+        io_processors(node->io) > 0 ? io_cpu_times_read() : (struct io_cpu_times){ 0 };
+    out->cpu_user_us = times.user_us;
+    out->cpu_system_us = times.system_us;
+    out->cpu_user_children_us = times.user_children_us;
+    out->cpu_system_children_us = times.system_children_us;
+}
+
+static void facts_of_memory(struct node *node, struct host_facts *out)
+{
     uint64_t quota = node->container.quota.memory_bytes;
-    io_usage_read(&usage);
-    if (io_processors(node->io) == 0) { /* A simulation must not depend on the real CPU time. */
-        usage.cpu_user_us = usage.cpu_system_us = 0;
+    if (!node->has_usage) {
+        io_usage_read(&node->usage);
+        node->has_usage = true;
     }
-    out->cpu_user_us = usage.cpu_user_us;
-    out->cpu_system_us = usage.cpu_system_us;
-    out->cpu_user_children_us = usage.cpu_user_children_us;
-    out->cpu_system_children_us = usage.cpu_system_children_us;
-    out->memory_resident = usage.resident_bytes;
-    out->system_memory = quota != 0 ? quota : usage.system_memory_bytes;
+    out->memory_resident = node->usage.resident_bytes;
+    out->system_memory = quota != 0 ? quota : node->usage.system_memory_bytes;
     out->memory_used = mem_allocated_bytes();
     out->memory_active = mem_active_bytes();
     out->memory_peak = node->memory_peak > out->memory_used ? node->memory_peak : out->memory_used;
     struct budget budget = node->evict.budget;
-    budget.held = keyspace_stats(&node->shard.keyspace);
+    budget.held = out->keys = keyspace_stats(&node->shard.keyspace);
     out->memory_counted = budget_memory(&budget);
     node_tier_facts(node, &budget, &out->tier);
     out->memory_in_transit = node->container.transit_bytes;
@@ -235,7 +242,7 @@ static void facts_of_loading(const struct node *node, struct host_facts *out)
 
 static void facts_of_node(struct host *host, enum facts_wanted wanted, struct host_facts *out)
 {
-    const struct node *node = node_of(host);
+    struct node *node = node_of(host);
     const struct node_rates *rates = &node->rates;
     *out = (struct host_facts){
         .now_ms = node->shard.now_ms,
@@ -256,6 +263,7 @@ static void facts_of_node(struct host *host, enum facts_wanted wanted, struct ho
         .hits = node->shard.delta.hits,
         .misses = node->shard.delta.misses,
         .damaged_partitions = node->shard.damaged_count,
+        .blocked = block_counts(node->dispatch.block),
     };
     facts_of_build(node, out);
     facts_of_process(node, out);
@@ -269,8 +277,11 @@ static void facts_of_node(struct host *host, enum facts_wanted wanted, struct ho
     if ((wanted & FACTS_CHECKUP) != 0) {
         facts_of_checkup(node, &out->checkup);
     }
-    if ((wanted & FACTS_USAGE) != 0) {
-        facts_of_usage(node, out);
+    if ((wanted & FACTS_CPU) != 0) {
+        facts_of_cpu(node, out);
+    }
+    if ((wanted & FACTS_MEMORY) != 0) {
+        facts_of_memory(node, out);
     }
     if ((wanted & FACTS_SESSIONS) != 0) {
         facts_of_sessions(&node->shard, out);

@@ -8,6 +8,7 @@
  */
 #include "base/assert.h"
 #include "base/list.h"
+#include "base/text.h"
 #include "base/version.h"
 #include "control/clients/cluster_key_count.h"
 #include "control/health/gossip.h"
@@ -83,7 +84,7 @@ static void member_self(const struct node *node, struct host_member *out)
     out->cluster_port = self.cluster_port;
     memcpy(out->zone, self.zone, sizeof(out->zone));
     address_write(host, self.port, out->address, sizeof(out->address));
-    (void)snprintf(out->host, sizeof(out->host), "%s", told);
+    text_copy(out->host, sizeof(out->host), told);
     out->port = self.port;
     out->slot_port = self.slot_port;
 }
@@ -126,8 +127,7 @@ static void member_trouble(const struct cluster *cluster, uint64_t number, struc
     since_write(cluster, &quorum, out->no_majority_since);
     uint64_t relay = cluster->peers != NULL ? peers_relay(cluster->peers, number) : 0;
     if (relay != 0) {
-        (void)snprintf(out->relayed_by, sizeof(out->relayed_by), "%s",
-                       members_id(&cluster->members, relay));
+        text_copy(out->relayed_by, sizeof(out->relayed_by), members_id(&cluster->members, relay));
     }
 }
 

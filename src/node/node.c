@@ -427,6 +427,7 @@ void node_sample_memory(struct node *node)
 {
     mem_stats_refresh();
     node->memory_used = mem_allocated_bytes();
+    node->has_usage = false;
     if (node->memory_used > node->memory_peak) {
         node->memory_peak = node->memory_used;
     }

@@ -18,6 +18,7 @@
 
 #include "config/config.h"
 #include "control/cluster.h"
+#include "io/linux/io_usage.h"
 #include "node/config_file_background_io.h"
 #include "node/container_limits.h"
 #include "node/eviction_policy.h"
@@ -132,6 +133,10 @@ struct node {
     uint64_t next_tick_ns;
     uint64_t started_ms;
     uint64_t memory_used, memory_peak;
+    /* The kernel is asked for this at most once between two samples of memory, when INFO or a
+     * metric needs it. */
+    struct io_usage usage;
+    bool has_usage;
     uint64_t keys_bytes;    /* what the partitions had allocated in the last iteration */
     uint8_t memory_percent; /* of maxmemory (leader_hints_percent) */
     uint32_t lingered;      /* iterations that the log's write has waited for more */

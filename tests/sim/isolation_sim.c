@@ -175,6 +175,7 @@ void mem_arena_use(unsigned arena) { (void)arena; }
 const char *mem_allocator_name(void) { return "simulated"; }
 void io_huge_pages_allow(bool allow) { (void)allow; }
 void io_os_name(char *out, size_t size) { (void)snprintf(out, size, "simulated"); }
+struct io_cpu_times io_cpu_times_read(void) { return (struct io_cpu_times){ 0 }; }
 /* clang-format on */
 
 void io_usage_read(struct io_usage *out_usage)

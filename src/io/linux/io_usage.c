@@ -76,19 +76,22 @@ struct io_headroom io_headroom_read(void)
     };
 }
 
-void io_usage_read(struct io_usage *out_usage)
+struct io_cpu_times io_cpu_times_read(void)
 {
-    struct rusage self;
-    struct rusage children;
-    memset(&self, 0, sizeof(self));
-    memset(&children, 0, sizeof(children));
+    struct rusage self = { 0 }, children = { 0 };
     (void)getrusage(RUSAGE_SELF, &self);
     (void)getrusage(RUSAGE_CHILDREN, &children);
+    return (struct io_cpu_times){
+        .user_us = microseconds(self.ru_utime),
+        .system_us = microseconds(self.ru_stime),
+        .user_children_us = microseconds(children.ru_utime),
+        .system_children_us = microseconds(children.ru_stime),
+    };
+}
+
+void io_usage_read(struct io_usage *out_usage)
+{
     *out_usage = (struct io_usage){
-        .cpu_user_us = microseconds(self.ru_utime),
-        .cpu_system_us = microseconds(self.ru_stime),
-        .cpu_user_children_us = microseconds(children.ru_utime),
-        .cpu_system_children_us = microseconds(children.ru_stime),
         .resident_bytes = statm_bytes(STATM_RESIDENT),
         .system_memory_bytes = io_machine_memory_bytes(),
         .process_id = (uint32_t)getpid(),

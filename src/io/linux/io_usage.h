@@ -6,9 +6,12 @@
 #include <stddef.h>
 #include <stdint.h>
 
+struct io_cpu_times {
+    uint64_t user_us, system_us;                   /* this process, all threads */
+    uint64_t user_children_us, system_children_us; /* ended children */
+};
+
 struct io_usage {
-    uint64_t cpu_user_us, cpu_system_us;                   /* this process, all threads */
-    uint64_t cpu_user_children_us, cpu_system_children_us; /* ended children */
     uint64_t resident_bytes;
     uint64_t system_memory_bytes;
     uint32_t process_id;
@@ -23,6 +26,7 @@ struct io_headroom {
 
 /* Whether the kernel may put pages of this process together to huge ones; it does at first. */
 void io_huge_pages_allow(bool allow);
+struct io_cpu_times io_cpu_times_read(void);
 /* Costs some microseconds. */
 void io_usage_read(struct io_usage *out_usage);
 struct io_headroom io_headroom_read(void);

@@ -263,7 +263,6 @@ void conn_set_waiter(struct conn *conn, struct conn_waiter *waiter)
     conn->server->waiters += waiter != NULL;
     conn->server->waiters -= conn->info.waiter != NULL;
     conn->info.waiter = waiter;
-    conn->info.is_blocked = false;
     conn_count(conn);
     if (conn->socket != NULL && waiter != NULL) {
         conn_steer(conn);

@@ -93,6 +93,11 @@ struct server_stats {
     /* So often receipts_doubt_ended has found a worker whose last receipt had already ended. */
     uint64_t late_doubts;
     uint32_t clients, paused;
+    uint32_t watching; /* connections that WATCH keys */
+    /* The most that server_tick has seen a connection hold, in its last round and in this one. */
+    struct buffer_peaks {
+        uint32_t input, output;
+    } recent_max;
     uint64_t input_buffer_bytes, output_buffer_bytes;
     uint64_t waiting_bytes; /* charged for deferred requests, also of closed connections */
 };

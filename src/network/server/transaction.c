@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "base/varint.h"
-#include "network/server/server.h"
+#include "network/server/conn.h"
 
 /* The initial size of a transaction's buffers.  Most transactions fit, so the buffers rarely
  * grow. */
@@ -61,9 +61,27 @@ bool transaction_add(struct transaction *transaction, struct buffer *to, uint32_
     return true;
 }
 
+static void keys_set(struct conn_info *info, uint32_t keys)
+{
+    struct server_stats *stats = &OWNER_OF(info, struct conn, info)->server->stats;
+    stats->watching -= info->transaction->keys > 0;
+    stats->watching += keys > 0;
+    info->transaction->keys = keys;
+}
+
+bool transaction_watch(struct conn_info *info, struct slice key, struct slice version)
+{
+    struct transaction *transaction = info->transaction;
+    struct slice words[] = { slice_from("watch"), key, version };
+    bool fits = transaction_add(transaction, &transaction->watches, ARRAY_COUNT(words), words);
+    keys_set(info, transaction->keys + fits);
+    return fits;
+}
+
 void transaction_free(struct conn_info *info)
 {
     if (info->transaction != NULL) {
+        keys_set(info, 0);
         buffer_free(&info->transaction->queue);
         buffer_free(&info->transaction->watches);
         mem_free(info->transaction);
@@ -88,7 +106,7 @@ void transaction_unwatch(struct conn_info *info)
     }
     ASSERT(transaction->words >= 4 * transaction->keys);
     transaction->words -= 4 * transaction->keys;
-    transaction->keys = 0;
+    keys_set(info, 0);
     transaction->has_lost_watch = false;
     transaction->unwatched++;
     buffer_free(&transaction->watches);

@@ -54,6 +54,9 @@ void transaction_break(struct conn_info *info);
 /* Records that WATCH could not get a key's version.  The next EXEC returns null, as if the key had
  * changed. */
 void transaction_lose_watch(struct conn_info *info);
+/* Adds a watched key with its version.  Returns false as transaction_add does. */
+[[nodiscard]] bool transaction_watch(struct conn_info *info, struct slice key,
+                                     struct slice version);
 /* Appends a command's argument count and arguments to `to`, which is `queue` or `watches`.  Returns
  * false, and adds nothing, if the transaction would exceed the request limits. */
 [[nodiscard]] bool transaction_add(struct transaction *transaction, struct buffer *to,

@@ -86,11 +86,9 @@ void admin_human_bytes(uint64_t bytes, char out[32])
         value /= 1024;
         unit++;
     }
-    if (unit == 0) {
-        (void)snprintf(out, 32, "%" PRIu64 "B", bytes);
-    } else {
-        (void)snprintf(out, 32, "%.2f%c", value, units[unit]);
-    }
+    size_t size = unit == 0 ? text_from_u64(bytes, out) : text_from_hundredths(value, out);
+    out[size] = units[unit];
+    out[size + 1] = '\0';
 }
 
 void admin_reply_sync(struct reply *reply, bool synced)

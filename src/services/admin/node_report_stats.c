@@ -24,7 +24,7 @@ static const char *const names[FIGURES] = {
 
 void report_figures_write(struct host *host, struct buffer *out)
 {
-    struct host_facts facts = host_facts(host, FACTS_USAGE | FACTS_CHECKUP);
+    struct host_facts facts = host_facts(host, FACTS_CPU | FACTS_CHECKUP);
     const int64_t values[FIGURES] = {
         [TIME] = (int64_t)facts.now_ms,
         [CPU] = (int64_t)(facts.cpu_user_us + facts.cpu_system_us),

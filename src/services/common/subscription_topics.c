@@ -1,6 +1,6 @@
 /*
- * subscription_topics.c — see subscription_topics.h.  The sections are: the hash index, topics,
- * subscriptions, and other nodes.
+ * subscription_topics.c — see subscription_topics.h.  The sections are: topics, subscriptions, and
+ * other nodes.
  */
 #include "services/common/subscription_topics.h"
 
@@ -8,63 +8,11 @@
 #include "base/hash.h"
 #include "base/mem.h"
 
-enum { BUCKETS_MIN = 16 };
-
-/* ── the index ───────────────────────────────────────────────────────────────────────────────── */
-
-static struct hash_node **bucket_of(const struct hash_index *index, uint64_t hash)
-{
-    return &index->buckets[hash & (index->capacity - 1)];
-}
-
-static void index_link(struct hash_index *index, struct hash_node *node)
-{
-    struct hash_node **bucket = bucket_of(index, node->hash);
-    node->next = *bucket;
-    *bucket = node;
-}
-
-static void index_resize(struct hash_index *index, size_t capacity)
-{
-    struct hash_index old = *index;
-    index->buckets = mem_zalloc(capacity * sizeof(struct hash_node *));
-    index->capacity = capacity;
-    for (size_t i = 0; i < old.capacity; i++) {
-        for (struct hash_node *node = old.buckets[i], *next = NULL; node != NULL; node = next) {
-            next = node->next;
-            index_link(index, node);
-        }
-    }
-    mem_free((void *)old.buckets);
-}
-
-static void index_add(struct hash_index *index, struct hash_node *node)
-{
-    if (++index->count > index->capacity) {
-        index_resize(index, 2 * index->capacity);
-    }
-    index_link(index, node);
-}
-
-static void index_remove(struct hash_index *index, struct hash_node *node)
-{
-    struct hash_node **at = bucket_of(index, node->hash);
-    while (*at != node) {
-        at = &(*at)->next;
-    }
-    *at = node->next;
-    if (--index->count < index->capacity / 8 && index->capacity > BUCKETS_MIN) {
-        index_resize(index, index->capacity / 2);
-    }
-}
-
 /* ── topics ──────────────────────────────────────────────────────────────────────────────────── */
 
 void topics_init(struct topics *topics, uint64_t seed)
 {
     *topics = (struct topics){ .seed = seed };
-    index_resize(&topics->by_name, BUCKETS_MIN);
-    index_resize(&topics->by_pair, BUCKETS_MIN);
     list_init(&topics->changed);
     for (uint32_t kind = 0; kind < TOPIC_KINDS; kind++) {
         list_init(&topics->of_kind[kind]);
@@ -73,7 +21,7 @@ void topics_init(struct topics *topics, uint64_t seed)
 
 static void topic_free(struct topics *topics, struct topic *topic)
 {
-    index_remove(&topics->by_name, &topic->node);
+    hash_index_remove(&topics->by_name, &topic->node);
     list_remove(&topic->of_kind);
     topics->counts[topic->kind].topics--;
     mem_free(topic->counts);
@@ -88,8 +36,8 @@ void topics_deinit(struct topics *topics)
             topic_free(topics, topic);
         }
     }
-    mem_free((void *)topics->by_name.buckets);
-    mem_free((void *)topics->by_pair.buckets);
+    hash_index_deinit(&topics->by_name);
+    hash_index_deinit(&topics->by_pair);
 }
 
 static uint64_t name_hash(const struct topics *topics, enum topic_kind kind, struct slice name)
@@ -103,7 +51,8 @@ struct topic *topics_find(const struct topics *topics, enum topic_kind kind, str
         return NULL;
     }
     uint64_t hash = name_hash(topics, kind, name);
-    for (struct hash_node *at = *bucket_of(&topics->by_name, hash); at != NULL; at = at->next) {
+    for (struct hash_node *at = hash_index_chain(&topics->by_name, hash); at != NULL;
+         at = at->next) {
         struct topic *topic = OWNER_OF(at, struct topic, node);
         if (at->hash == hash && topic->kind == kind && slice_equal(topic_name(topic), name)) {
             return topic;
@@ -126,7 +75,7 @@ struct topic *topics_get(struct topics *topics, enum topic_kind kind, struct sli
     list_init(&topic->subscriptions);
     list_init(&topic->of_changed);
     list_push(&topics->of_kind[kind], &topic->of_kind);
-    index_add(&topics->by_name, &topic->node);
+    hash_index_add(&topics->by_name, &topic->node);
     topics->counts[kind].topics++;
     return topic;
 }
@@ -167,7 +116,7 @@ static uint64_t pair_hash(const struct topic *topic, const struct subscriber *su
 static struct subscription *pair_find(const struct topics *topics, const struct topic *topic,
                                       const struct subscriber *subscriber)
 {
-    struct hash_node *at = *bucket_of(&topics->by_pair, pair_hash(topic, subscriber));
+    struct hash_node *at = hash_index_chain(&topics->by_pair, pair_hash(topic, subscriber));
     for (; at != NULL; at = at->next) {
         struct subscription *subscription = OWNER_OF(at, struct subscription, node);
         if (subscription->topic == topic && subscription->subscriber == subscriber) {
@@ -211,12 +160,14 @@ void topics_subscribe(struct topics *topics, struct subscriber *subscriber, enum
     subscription->subscriber = subscriber;
     subscription->serial = ++topics->serial;
     subscription->fate = FATE_STAYS;
-    index_add(&topics->by_pair, &subscription->node);
+    hash_index_add(&topics->by_pair, &subscription->node);
     list_push(&topic->subscriptions, &subscription->of_topic);
     list_push(&subscriber->subscriptions[kind], &subscription->of_subscriber);
     topic->here++;
     topics->counts[topic->kind].topics_here += topic->here == 1;
+    topics->subscribers -= subscriber_has_channels(subscriber);
     subscriber->counts[kind]++;
+    topics->subscribers += subscriber_has_channels(subscriber);
     topics->counts[kind].subscriptions++;
     topics->counts[kind].bytes += subscription_bytes(topic);
     note_changed(topics, topic);
@@ -225,12 +176,14 @@ void topics_subscribe(struct topics *topics, struct subscriber *subscriber, enum
 void topics_unsubscribe(struct topics *topics, struct subscription *subscription)
 {
     struct topic *topic = subscription->topic;
-    index_remove(&topics->by_pair, &subscription->node);
+    hash_index_remove(&topics->by_pair, &subscription->node);
     list_remove(&subscription->of_topic);
     list_remove(&subscription->of_subscriber);
     topic->here--;
     topics->counts[topic->kind].topics_here -= topic->here == 0;
+    topics->subscribers -= subscriber_has_channels(subscription->subscriber);
     subscription->subscriber->counts[topic->kind]--;
+    topics->subscribers += subscriber_has_channels(subscription->subscriber);
     topics->counts[topic->kind].subscriptions--;
     topics->counts[topic->kind].bytes -= subscription_bytes(topic);
     mem_free(subscription);

@@ -12,6 +12,7 @@
 
 #include "base/buffer.h"
 #include "base/compiler.h"
+#include "base/hash_index.h"
 #include "base/limits.h"
 #include "base/list.h"
 #include "base/slice.h"
@@ -54,17 +55,6 @@ static inline bool topic_is_pattern(enum topic_kind kind)
 {
     return kind == TOPIC_PATTERN || kind == TOPIC_SENTINEL_PATTERN;
 }
-
-struct hash_node {
-    struct hash_node *next;
-    uint64_t hash;
-};
-
-struct hash_index {
-    /* The array of hash chains, owned by this struct. */
-    struct hash_node **buckets;
-    size_t capacity, count;
-};
 
 struct topic {
     struct hash_node node;
@@ -160,6 +150,8 @@ struct topics {
          * each. */
         uint64_t bytes;
     } counts[TOPIC_KINDS];
+    /* The number of this node's clients for which subscriber_has_channels is true. */
+    uint64_t subscribers;
     /* True if there are other nodes, which have to be told about subscriptions. */
     bool is_shared;
     /* The topics whose local subscriber count has changed and has not been sent to the other nodes

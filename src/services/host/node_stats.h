@@ -6,6 +6,7 @@
 
 #include "base/limits.h"
 #include "services/meter/txn_stats.h"
+#include "storage/kv/kv_store.h"
 
 /* The reasons for dropping a gossip packet. */
 enum host_gossip_drop {
@@ -43,16 +44,18 @@ struct host_tls {
  * others are cheap counters and always filled in. */
 enum facts_wanted {
     FACTS_AT_HAND = 0,
-    /* Requests memory_*, system_memory and cpu_*, which come from the kernel and the allocator. */
-    FACTS_USAGE = 1 << 0,
+    /* Requests memory_*, system_memory, `keys` and `tier`, which need a pass over partitions. */
+    FACTS_MEMORY = 1 << 0,
     /* Requests session_clients and sessions_*, which are summed over all partitions. */
     FACTS_SESSIONS = 1 << 1,
     /* Requests readiness, split*, raft_*, forks_aside and term, which need a pass over all
      * groups. */
     FACTS_GROUPS = 1 << 2,
-    FACTS_ALL = FACTS_USAGE | FACTS_SESSIONS | FACTS_GROUPS,
+    /* Requests cpu_*, which come from the kernel. */
+    FACTS_CPU = 1 << 3,
+    FACTS_ALL = FACTS_MEMORY | FACTS_SESSIONS | FACTS_GROUPS | FACTS_CPU,
     /* Requests `checkup`.  That reads /proc/cpuinfo, so it is not part of FACTS_ALL. */
-    FACTS_CHECKUP = 1 << 3,
+    FACTS_CHECKUP = 1 << 4,
 };
 
 /* The facts that the production checklist needs from a node, beyond its usual figures. */
@@ -97,6 +100,13 @@ struct host_tier {
     bool writes_wait;
 };
 
+struct host_blocked {
+    /* The clients that wait in a blocking command, and those of them that have a timeout. */
+    uint64_t clients, timed;
+    /* The keys that they wait for, and those of them whose deletion would end a wait. */
+    uint64_t keys, needed_keys;
+};
+
 struct host_facts {
     /* The present time and the node's start time, on the wall clock. */
     uint64_t now_ms, started_ms;
@@ -120,6 +130,8 @@ struct host_facts {
     struct host_tls tls;
     struct host_checkup checkup;
     struct host_tier tier;
+    struct host_blocked blocked;
+    struct kv_stats keys;
     /* The number of requests that were refused for exceeding a rate limit (RATELIMIT). */
     uint64_t rate_refused;
     uint64_t commands_processed, ops_per_second, bytes_in_per_second, bytes_out_per_second;

@@ -7,7 +7,7 @@
 #include "services/stats/figures.h"
 #include "services/stats/info.h"
 
-enum { SECTIONS_MAX = 32 };
+enum { SECTIONS_MAX = 32, SECTION_BYTES = 1024 };
 
 /* These are the sections that a request asks for, and the facts that they need. */
 struct selection {
@@ -51,7 +51,7 @@ static struct selection selection_of(const struct command_ctx *ctx, uint32_t req
 static void line_write(const struct figure *row, struct figure_value value, struct buffer *out)
 {
     struct slice name = row->info_name;
-    char *to = buffer_reserve(out, name.size + 1 + TEXT_I64_BYTES_MAX);
+    char *to = buffer_reserve(out, name.size + 1 + TEXT_HUNDREDTHS_BYTES_MAX);
     slice_copy(to, name);
     to[name.size] = ':';
     out->size += name.size + 1;
@@ -60,7 +60,8 @@ static void line_write(const struct figure *row, struct figure_value value, stru
     } else if (value.type == FIGURE_SIGNED) {
         out->size += text_from_i64(value.integer, out->data + out->size);
     } else if (value.type == FIGURE_REAL) {
-        buffer_printf(out, row->unit == UNIT_PERCENT ? "%.2f%%" : "%.2f", value.real);
+        out->size += text_from_hundredths(value.real, out->data + out->size);
+        buffer_append_text(out, row->unit == UNIT_PERCENT ? "%" : "");
     } else {
         buffer_append_text(out, value.text);
     }
@@ -101,6 +102,7 @@ void info_command(struct command_ctx *ctx)
     }
     struct selection selection = selection_of(ctx, /* required= */ 0);
     struct buffer text = { 0 };
+    buffer_grow(&text, (size_t)selection.count * SECTION_BYTES);
     struct reading now;
     reading_begin(&now, ctx->host, ctx, selection.facts);
     for (uint32_t i = 0; i < selection.count; i++) {

@@ -35,7 +35,7 @@ void memory_usage_command(struct command_ctx *ctx)
 void memory_stats_command(struct command_ctx *ctx)
 {
     struct reply *reply = ctx->reply;
-    struct host_facts facts = host_facts(ctx->host, FACTS_USAGE);
+    struct host_facts facts = host_facts(ctx->host, FACTS_MEMORY);
     struct kv_stats kv = keyspace_stats(ctx->host->keyspace);
     const struct server_stats *stats = server_stats(ctx->host->server);
     uint64_t used = facts.memory_used;
@@ -67,7 +67,7 @@ void memory_stats_command(struct command_ctx *ctx)
 void memory_doctor_command(struct command_ctx *ctx)
 {
     enum { SMALL_BYTES = 5 << 20 };
-    struct host_facts facts = host_facts(ctx->host, FACTS_USAGE);
+    struct host_facts facts = host_facts(ctx->host, FACTS_MEMORY);
     uint64_t used = facts.memory_used;
     struct buffer text = { 0 };
     if (used < SMALL_BYTES) {

@@ -3,18 +3,14 @@
  */
 #include "services/stats/metric_snapshot.h"
 
-#include "base/compare.h"
-#include "base/sort.h"
-#include "network/server/transaction.h"
-#include "services/push/push.h"
-
-enum reading_part { KEYS, STANDBY, MOVES, CLIENTS, MEMBERS, SHARE, CATALOG, ROLE };
+enum reading_part { KEYS, STANDBY, MOVES, MEMBERS, SHARE, CATALOG, ROLE };
 
 void reading_begin(struct reading *now, struct host *host, struct command_ctx *ctx,
                    enum facts_wanted wanted)
 {
     *now = (struct reading){ .host = host, .ctx = ctx, .server = server_stats(host->server) };
     host->facts(host, wanted, &now->facts);
+    now->taken = (wanted & FACTS_MEMORY) != 0 ? 1U << KEYS : 0;
 }
 
 void reading_end(struct reading *now)
@@ -32,9 +28,9 @@ static bool must_take(struct reading *now, enum reading_part part)
 const struct kv_stats *reading_keys(struct reading *now)
 {
     if (must_take(now, KEYS)) {
-        now->keys = keyspace_stats(now->host->keyspace);
+        now->facts.keys = keyspace_stats(now->host->keyspace);
     }
-    return &now->keys;
+    return &now->facts.keys;
 }
 
 const struct standby_record *reading_standby(struct reading *now)
@@ -53,65 +49,12 @@ const struct host_moves *reading_moves(struct reading *now)
     return &now->moves;
 }
 
-static int hash_compare(const void *a, const void *b, void *context)
+struct reading_pause reading_pause(const struct reading *now)
 {
-    (void)context;
-    return compare_u64(a, b);
-}
-
-/* Returns how many distinct keys the blocked clients wait for.  With `only_needed`, it counts only
- * keys whose deletion ends a wait. */
-static uint64_t blocking_keys(const struct host *host, bool only_needed)
-{
-    struct buffer hashes = { 0 };
-    struct conn *conn = server_next_conn(host->server, NULL);
-    for (; conn != NULL; conn = server_next_conn(host->server, conn)) {
-        const struct conn_info *one = conn_info(conn);
-        bool counts = one->is_blocked && (one->waiter->needs_keys || !only_needed);
-        for (uint32_t i = 0; counts && i < one->waiter->keys_count; i++) {
-            uint64_t hash = keyspace_hash(host->keyspace, one->waiter->keys[i]);
-            buffer_append(&hashes, &hash, sizeof(hash));
-        }
-    }
-    uint64_t *sorted = (void *)hashes.data;
-    size_t count = hashes.size / sizeof(*sorted);
-    uint64_t distinct = 0;
-    sort_first(sorted, count, sizeof(*sorted), count, hash_compare, NULL);
-    for (size_t i = 0; i < count; i++) {
-        distinct += i == 0 || sorted[i] != sorted[i - 1];
-    }
-    buffer_free(&hashes);
-    return distinct;
-}
-
-static void clients_count(struct host *host, struct reading_clients *all)
-{
-    struct conn *conn = server_next_conn(host->server, NULL);
-    for (; conn != NULL; conn = server_next_conn(host->server, conn)) {
-        const struct conn_info *one = conn_info(conn);
-        struct conn_bytes bytes = conn_bytes(conn);
-        all->blocked += one->is_blocked;
-        all->subscribers += subscriber_has_channels(one->subscriber);
-        all->timed += one->is_blocked && one->waiter->has_timeout;
-        all->watching += one->transaction != NULL && one->transaction->keys > 0;
-        all->input_max = max_u64(all->input_max, bytes.input);
-        all->output_max = max_u64(all->output_max, bytes.output);
-    }
-    if (all->blocked > 0) {
-        all->awaited_keys = blocking_keys(host, /* only_needed= */ false);
-        all->needed_keys = blocking_keys(host, /* only_needed= */ true);
-    }
+    struct host *host = now->host;
     bool writes_only = false;
-    all->pause_left_ms = host->pause_left_ms != NULL ? host->pause_left_ms(host, &writes_only) : 0;
-    all->paused_actions = all->pause_left_ms == 0 ? "none" : writes_only ? "write" : "all";
-}
-
-const struct reading_clients *reading_clients(struct reading *now)
-{
-    if (must_take(now, CLIENTS)) {
-        clients_count(now->host, &now->clients);
-    }
-    return &now->clients;
+    uint64_t left_ms = host->pause_left_ms != NULL ? host->pause_left_ms(host, &writes_only) : 0;
+    return (struct reading_pause){ left_ms, left_ms == 0 ? "none" : writes_only ? "write" : "all" };
 }
 
 const struct reading_members *reading_members(struct reading *now)

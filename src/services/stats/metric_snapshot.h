@@ -2,8 +2,8 @@
  * metric_snapshot.h — a reading: the node's statistics at one point in time, from which the rows of
  * figures.def take their values.
  *
- * Some figures need a pass over all clients, members or partitions.  Each such pass happens at most
- * once for a reading, when the first row asks for its result.
+ * Some figures need a pass over all members or partitions.  Each such pass happens at most once
+ * for a reading, when the first row asks for its result.
  */
 #pragma once
 
@@ -24,15 +24,9 @@ struct reading {
     /* The remaining fields are caches that the reading_* functions fill on demand.  `taken` has a
      * bit for each cache that is filled. */
     uint32_t taken;
-    struct kv_stats keys;
     struct catalog_counts catalog;
     struct standby_record standby;
     struct host_moves moves;
-    struct reading_clients {
-        uint64_t blocked, timed, watching, subscribers, input_max, output_max;
-        uint64_t awaited_keys, needed_keys, pause_left_ms;
-        const char *paused_actions;
-    } clients;
     struct reading_members {
         uint32_t alive, suspect, dead, left, self_at;
         struct host_member self;
@@ -54,12 +48,18 @@ void reading_end(struct reading *now);
 const struct kv_stats *reading_keys(struct reading *now);
 const struct standby_record *reading_standby(struct reading *now);
 const struct host_moves *reading_moves(struct reading *now);
-const struct reading_clients *reading_clients(struct reading *now);
 const struct reading_members *reading_members(struct reading *now);
 const struct reading_share *reading_share(struct reading *now);
 /* reading_catalog and reading_role may be called only if now->ctx is set. */
 const struct catalog_counts *reading_catalog(struct reading *now);
 const struct reading_role *reading_role(struct reading *now);
+
+struct reading_pause {
+    uint64_t left_ms;
+    /* What CLIENT PAUSE holds back, in the words of INFO. */
+    const char *actions;
+};
+struct reading_pause reading_pause(const struct reading *now);
 
 /* Returns how far `value` exceeds `base`, or 0. */
 static inline uint64_t excess(uint64_t value, uint64_t base)

@@ -250,6 +250,42 @@ class Ours(Waiting):
         self.assertEqual((entry[0], entry[3]), (b"1-0", 1))
         self.assertGreaterEqual(entry[2], 150)
 
+    def test_info_counts_those_who_wait_and_their_keys(self):
+        port = self.ports[0]
+
+        def counts():
+            return [info(port, name) for name in (
+                "blocked_clients", "clients_in_timeout_table", "total_blocking_keys",
+                "total_blocking_keys_on_nokey")]
+        self.other.call("XGROUP", "CREATE", "{k}s", "g", "$", "MKSTREAM")
+        first = self.waiter("BLPOP", "{k}a", "{k}b", "{k}a", 0, port=port)
+        second = self.waiter("BLPOP", "{k}b", "{k}c", 100, port=port)
+        reader = self.waiter("XREADGROUP", "GROUP", "g", "c", "BLOCK", 0, "STREAMS", "{k}s", ">",
+                             port=port)
+        self.assertEqual(counts(), [3, 1, 4, 1])
+        self.other.call("RPUSH", "{k}a", "x")
+        self.assertEqual(first.reply(), [b"{k}a", b"x"])
+        self.assertEqual(counts(), [2, 1, 3, 1])
+        second.close()
+        reader.close()
+        await_blocked(port, 0)
+        self.assertEqual(counts(), [0, 0, 0, 0])
+
+    def test_info_counts_subscribers_and_watchers_until_they_leave(self):
+        port = self.ports[0]
+
+        def counts():
+            return info(port, "pubsub_clients"), info(port, "watching_clients")
+        subscriber, watcher = self.connect(port), self.connect(port)
+        for words in ("SUBSCRIBE", "a"), ("PSUBSCRIBE", "b*"), ("UNSUBSCRIBE", "a"):
+            subscriber.call(*words)
+        for words in ("WATCH", "a", "b"), ("UNWATCH",), ("WATCH", "a"), ("WATCH", "b"):
+            watcher.call(*words)
+        self.assertEqual(counts(), (1, 1))
+        subscriber.close()
+        watcher.close()
+        harness.await_true("both have left", lambda: counts() == (0, 0))
+
     def test_a_numbered_wait_that_is_sent_again_gets_its_first_answer(self):
         words = ("ONCE", "worker", 1, "BLPOP", "{k}a", "{k}b", 0)
         waiter = self.waiter(*words)

@@ -90,6 +90,7 @@ struct block *block_new(struct dispatch *dispatch)
     block->standings = (struct standings){ .dispatch = dispatch,
                                            .links = &block->links,
                                            .on_news = on_standing_news };
+    block->tally.seed = dispatch->shard->keyspace.hash_seed;
     list_init(&block->all);
     list_init(&block->due);
     list_init(&block->parked);
@@ -119,7 +120,13 @@ void block_free(struct block *block)
     arena_free(&block->arena);
     timers_deinit(&block->timers);
     handles_deinit(&block->slots);
+    blocked_tally_deinit(&block->tally);
     mem_free(block);
+}
+
+struct host_blocked block_counts(const struct block *block)
+{
+    return block != NULL ? block->tally.counts : (struct host_blocked){ 0 };
 }
 
 static void make_due(struct waiter *waiter)
@@ -493,6 +500,16 @@ bool block_on_frame(struct block *block, const struct peer_event *event)
 
 /* ── a waiter ends ───────────────────────────────────────────────────────────────────────────── */
 
+static void waiter_set_blocked(struct waiter *waiter, bool is_blocked)
+{
+    struct conn_info *info = conn_info(conn_of(waiter));
+    if (info->is_blocked != is_blocked) {
+        info->is_blocked = is_blocked;
+        (is_blocked ? blocked_tally_add : blocked_tally_remove)(&waiter->block->tally,
+                                                                &waiter->of_conn);
+    }
+}
+
 static void waiter_free(struct waiter *waiter)
 {
     struct block *block = waiter->block;
@@ -501,6 +518,7 @@ static void waiter_free(struct waiter *waiter)
         handles_release(&block->slots, block_slot(waiter->places[i].id));
     }
     standing_deinit(&waiter->standing);
+    waiter_set_blocked(waiter, false);
     conn_set_waiter(conn_of(waiter), NULL);
     list_remove(&waiter->in_all);
     list_remove(&waiter->in_turn);
@@ -598,7 +616,7 @@ static void attempt_begins(struct waiter *waiter, bool is_early)
 {
     waiter->of_conn.is_trying = waiter->has_tried = true;
     waiter->is_early = is_early;
-    conn_info(conn_of(waiter))->is_blocked = false;
+    waiter_set_blocked(waiter, false);
 }
 
 /* Begins to track a new attempt to pop for redelivery.  It cancels the
@@ -835,7 +853,7 @@ static enum advance waiter_advance(struct waiter *waiter, struct block_attempt *
         return ADVANCE_PARKS;
     }
     waiter->has_slept = true;
-    conn_info(conn_of(waiter))->is_blocked = true;
+    waiter_set_blocked(waiter, true);
     if (conn_is_gone(conn_of(waiter))) {
         make_due(waiter);
     }

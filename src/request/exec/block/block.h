@@ -54,6 +54,8 @@ void block_stop(struct block *block);
 /* Returns true if any blocked client is left.  After block_stop that means that a pop is still
  * under way, whose element would be lost if the process ended. */
 bool block_has_waiters(const struct block *block);
+/* `block` may be NULL. */
+struct host_blocked block_counts(const struct block *block);
 
 /* Returns true if the command can block on keys.  `command` may be NULL. */
 static inline bool block_is_for(const struct command *command)

@@ -8,6 +8,7 @@
 #include "base/handle_table.h"
 #include "base/timers.h"
 #include "request/exec/block/block.h"
+#include "request/exec/block/blocked_tally.h"
 #include "request/exec/block/leader_side_pop_sender.h"
 #include "request/exec/block/wait_queues.h"
 #include "request/request.h"
@@ -19,6 +20,7 @@ struct block {
     struct block_link *self;
     struct wait_queues queues;
     struct standings standings;
+    struct blocked_tally tally;
     /* All blocked clients (waiters) of this node, in order of arrival. */
     struct list all;
     /* The waiters that have a new event to handle. */
