@@ -12,10 +12,12 @@
  *
  * The cost of a trip matters (every acknowledged write pays it): submitting takes one lock that is
  * hardly ever contended and at most one futex wake; ending takes one compare-and-swap, and the
- * loop's eventfd is written only when the loop sleeps (notify decides).
+ * loop's eventfd is written only when the loop sleeps (notify decides).  A condition variable would
+ * cost a second futex call.  An operation counts as finished before the loop hears of it, so one
+ * thread, whose stack is in the cache, serves operations that follow each other.
  *
  * Invariants: `done` is pushed by workers and emptied as a whole by the loop's thread, so a node is
- * never popped singly and the push cannot suffer from ABA.  Everything else is under `mutex`.
+ * never popped singly and the push cannot suffer from ABA.  The lanes' lists are under `mutex`.
  */
 #include "io/linux/io_worker.h"
 
@@ -25,7 +27,9 @@
 #include "io/linux/io_file.h"
 #include "io/linux/io_spawn_thread.h"
 
+#include <errno.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdatomic.h>
 #include <sys/resource.h>
 #include <unistd.h>
@@ -43,12 +47,11 @@ struct lane {
     struct io_workers *workers;
     struct io_file_op *first;
     struct io_file_op *last;
-    uint32_t queued;
-    uint32_t idle; /* threads in pthread_cond_wait */
+    _Atomic uint32_t unfinished; /* operations that are queued or running */
     uint32_t threads_count;
     uint32_t threads_max;
     int nice;
-    pthread_cond_t work;
+    sem_t work; /* is posted for each operation, and at the end for each thread */
     pthread_t threads[READ_THREADS_MAX];
 };
 
@@ -59,7 +62,6 @@ struct io_workers {
     struct lane awaited_bulk;
     struct lane read;
     struct lane calls;
-    bool stopping;
     _Atomic(struct io_file_op *) done;
     void (*notify)(void *context);
     void *context;
@@ -71,7 +73,7 @@ static_assert(BULK_THREADS_MAX <= READ_THREADS_MAX && LOG_THREADS_MAX <= READ_TH
 static void lane_start_thread(struct lane *lane);
 static void lane_join(struct lane *lane);
 static void *worker_main(void *argument);
-static void worker_end(struct io_workers *workers, struct io_file_op *op);
+static void worker_end(struct lane *lane, struct io_file_op *op);
 
 static void lane_init(struct lane *lane, struct io_workers *workers, uint32_t threads_max,
                       int nice_value)
@@ -79,7 +81,7 @@ static void lane_init(struct lane *lane, struct io_workers *workers, uint32_t th
     lane->workers = workers;
     lane->threads_max = threads_max;
     lane->nice = nice_value;
-    int failed = pthread_cond_init(&lane->work, NULL);
+    int failed = sem_init(&lane->work, /* pshared= */ 0, /* value= */ 0);
     ASSERT(failed == 0);
 }
 
@@ -100,9 +102,6 @@ struct io_workers *io_workers_new(void (*notify)(void *context), void *context)
 
 void io_workers_free(struct io_workers *workers)
 {
-    (void)pthread_mutex_lock(&workers->mutex);
-    workers->stopping = true;
-    (void)pthread_mutex_unlock(&workers->mutex);
     lane_join(&workers->log);
     lane_join(&workers->bulk);
     lane_join(&workers->awaited_bulk);
@@ -135,15 +134,9 @@ void io_workers_submit(struct io_workers *workers, struct io_file_op *op)
         lane->last->next = op;
     }
     lane->last = op;
-    lane->queued += 1;
-    /* An idle thread counts until it has really woken, and so does the operation it was woken for:
-     * only what exceeds them needs a new thread. */
-    bool is_short = lane->queued > lane->idle;
-    bool somebody_sleeps = lane->idle > 0;
     (void)pthread_mutex_unlock(&workers->mutex);
-    if (somebody_sleeps) {
-        (void)pthread_cond_signal(&lane->work);
-    }
+    bool is_short = atomic_fetch_add(&lane->unfinished, 1) >= lane->threads_count;
+    (void)sem_post(&lane->work);
     if (is_short && lane->threads_count < lane->threads_max) {
         lane_start_thread(lane);
     }
@@ -170,15 +163,16 @@ struct io_file_op *io_workers_take(struct io_workers *workers)
     return list;
 }
 
-/* Takes the next operation off the lane, which is locked; NULL when there is none. */
+/* Waits for the lane's next operation, and takes it.  Returns NULL when the lane has ended. */
 static struct io_file_op *lane_pop(struct lane *lane)
 {
-    struct io_file_op *op = lane->first;
-    if (op != NULL) {
-        ASSERT(lane->queued > 0);
-        lane->first = op->next;
-        lane->queued -= 1;
+    while (sem_wait(&lane->work) != 0) {
+        ASSERT(errno == EINTR);
     }
+    (void)pthread_mutex_lock(&lane->workers->mutex);
+    struct io_file_op *op = lane->first;
+    lane->first = op != NULL ? op->next : NULL;
+    (void)pthread_mutex_unlock(&lane->workers->mutex);
     return op;
 }
 
@@ -193,23 +187,27 @@ static void lane_start_thread(struct lane *lane)
     if (lane->threads_count == 0) { /* the machine gives us no thread at all: do it here */
         struct io_file_op *op = lane_pop(lane);
         ASSERT(op != NULL);
-        worker_end(lane->workers, op);
+        worker_end(lane, op);
     }
 }
 
 static void lane_join(struct lane *lane)
 {
-    (void)pthread_cond_broadcast(&lane->work);
+    for (uint32_t i = 0; i < lane->threads_count; i++) {
+        (void)sem_post(&lane->work);
+    }
     for (uint32_t i = 0; i < lane->threads_count; i++) {
         (void)pthread_join(lane->threads[i], NULL);
     }
     ASSERT(lane->first == NULL);
-    (void)pthread_cond_destroy(&lane->work);
+    (void)sem_destroy(&lane->work);
 }
 
-static void worker_end(struct io_workers *workers, struct io_file_op *op)
+static void worker_end(struct lane *lane, struct io_file_op *op)
 {
+    struct io_workers *workers = lane->workers;
     (void)io_file_execute(op);
+    atomic_fetch_sub(&lane->unfinished, 1);
     op->next = atomic_load_explicit(&workers->done, memory_order_relaxed);
     while (!atomic_compare_exchange_weak(&workers->done, &op->next, op)) {
         /* op->next now holds the newer head: try again */
@@ -220,26 +218,12 @@ static void worker_end(struct io_workers *workers, struct io_file_op *op)
 static void *worker_main(void *argument)
 {
     struct lane *lane = argument;
-    struct io_workers *workers = lane->workers;
     if (lane->nice != 0) {
         (void)setpriority(PRIO_PROCESS, (id_t)gettid(),
                           lane->nice); /* Linux: of this thread only */
     }
-    (void)pthread_mutex_lock(&workers->mutex);
-    for (;;) {
-        struct io_file_op *op = lane_pop(lane);
-        if (op != NULL) {
-            (void)pthread_mutex_unlock(&workers->mutex);
-            worker_end(workers, op);
-            (void)pthread_mutex_lock(&workers->mutex);
-        } else if (workers->stopping) {
-            break;
-        } else {
-            lane->idle += 1;
-            (void)pthread_cond_wait(&lane->work, &workers->mutex);
-            lane->idle -= 1;
-        }
+    for (struct io_file_op *op = NULL; (op = lane_pop(lane)) != NULL;) {
+        worker_end(lane, op);
     }
-    (void)pthread_mutex_unlock(&workers->mutex);
     return NULL;
 }
