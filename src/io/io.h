@@ -247,6 +247,8 @@ enum io_file_flags {
     IO_FILE_DIRECTORY = 1 << 11,
     /* The operation runs despite io_bar_paths. */
     IO_FILE_UNBARRED = 1 << 12,
+    /* Advice, ZERO: it is enough to reserve blocks that read as zeros. */
+    IO_FILE_RESERVE = 1 << 13,
 };
 enum { IO_UNCACHED_ALIGN_BYTES = 4096 }; /* of data, size and offset of such a READ */
 

@@ -276,6 +276,12 @@ static int64_t zeros_write(const struct io_file_op *op)
 /* EINVAL: the file system, or this offset or size, needs the cache. */
 static int64_t file_zero(const struct io_file_op *op)
 {
+    enum { ZERO_RANGE = 0x10 }; /* FALLOC_FL_ZERO_RANGE, which musl lacks */
+    /* Where blocks cannot be reserved, as on tmpfs or a full disk, writing the zeros decides. */
+    if ((op->flags & IO_FILE_RESERVE) != 0 &&
+        fallocate(op->file, ZERO_RANGE, (off_t)op->offset, (off_t)op->size) == 0) {
+        return file_sync(op->file);
+    }
     int64_t result = -EINVAL;
     if ((op->flags & IO_FILE_UNREAD) != 0 && fcntl(op->file, F_SETFL, O_DIRECT) == 0) {
         result = zeros_write(op);

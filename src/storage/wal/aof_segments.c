@@ -4,8 +4,9 @@
  * Idea: what to do next is computed from the state (choose), never remembered in a call stack;
  * each step has one operation (start) and one consequence (finish).
  *
- * Zeroing a segment in smaller writes makes no sync cheaper.  A full segment leaves the page cache.
- * Zeros pass it by only if each write is synced: else the loop writes, and needs their pages.
+ * If each write is synced, a segment is filled with zeros first, past the page cache, so that no
+ * sync has to change the file's metadata.  Smaller writes of zeros make no sync cheaper.  Otherwise
+ * its blocks are only reserved, and the log is written once.  A full segment leaves the page cache.
  *
  * Read next: aof_segments.h (the rules), aof.c.
  */
@@ -535,10 +536,12 @@ static void op_open(struct io_file_op *op, const char *path, uint32_t flags)
     op->flags = IO_FILE_RDWR | flags;
 }
 
-static void op_zero(struct io_file_op *op, int file, uint64_t offset, uint64_t size)
+static void op_zero(const struct aof_segments *segments, struct io_file_op *op, int file,
+                    uint64_t offset, uint64_t size)
 {
     ASSERT(size > 0);
     op->kind = IO_FILE_ZERO;
+    op->flags = segments->is_unread ? 0 : IO_FILE_RESERVE;
     op->file = file;
     op->offset = offset;
     op->size = size;
@@ -621,9 +624,8 @@ static void start(struct aof_segments *segments, enum aof_step step)
         uint64_t first = next_first(segments);
         uint64_t goal = next->prepared < first ? first : next_goal(segments);
         uint64_t left = goal - next->prepared;
-        op_zero(op, next->file, next->prepared,
-                left < chunk_max(segments) ? left : chunk_max(segments));
-        op->flags = segments->is_unread ? IO_FILE_UNREAD : 0;
+        op_zero(segments, op, next->file, next->prepared, min_u64(left, chunk_max(segments)));
+        op->flags |= segments->is_unread ? IO_FILE_UNREAD : 0;
         break;
     }
     case AOF_STEP_WRITE_HEADER:
@@ -644,7 +646,7 @@ static void start(struct aof_segments *segments, enum aof_step step)
         op_open(op, path_of_number(segments, path, current->number, ".log"), 0);
         break;
     case AOF_STEP_ZERO_AHEAD:
-        op_zero(op, segments->ahead_file, ahead_offset(current), ahead_size(segments));
+        op_zero(segments, op, segments->ahead_file, ahead_offset(current), ahead_size(segments));
         break;
     case AOF_STEP_CLOSE_AHEAD:
         op_close(op, segments->ahead_file);

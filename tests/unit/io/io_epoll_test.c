@@ -643,6 +643,30 @@ TEST(what_nobody_reads_leaves_the_cache_and_is_in_the_file)
     scratch_close(&scratch);
 }
 
+TEST(reserved_blocks_read_as_zeros_and_are_allocated)
+{
+    enum { SIZE = 1 << 20, OLD_BYTES = 10000, KEPT_BYTES = 7 };
+    static char bytes[SIZE], wanted[SIZE];
+    struct scratch scratch;
+    scratch_open(&scratch);
+    int file = file_create(&scratch);
+    memset(bytes, 'x', OLD_BYTES);
+    memset(wanted, 'x', KEPT_BYTES);
+    CHECK_EQ(pwrite(file, bytes, OLD_BYTES, 0), OLD_BYTES);
+    struct io_file_op op = { IO_FILE_ZERO, IO_FILE_RESERVE, file, .offset = KEPT_BYTES,
+                             .size = SIZE - KEPT_BYTES };
+    CHECK_EQ(run(scratch.io, op), 0);
+    CHECK_EQ(pread(file, bytes, SIZE, 0), SIZE);
+    CHECK(memcmp(bytes, wanted, SIZE) == 0);
+    struct stat status;
+    struct statfs system;
+    CHECK(fstat(file, &status) == 0 && fstatfs(file, &system) == 0);
+    bool is_on_disk = system.f_type == EXT4_SUPER_MAGIC || system.f_type == XFS_SUPER_MAGIC;
+    CHECK(!is_on_disk || status.st_blocks * 512 >= SIZE);
+    CHECK_EQ(close(file), 0);
+    scratch_close(&scratch);
+}
+
 /* The kernel reads ahead in the background, so the last check waits for it. */
 TEST(a_file_leaves_the_cache_when_closed_and_enters_it_when_opened)
 {
