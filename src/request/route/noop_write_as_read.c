@@ -7,6 +7,10 @@
  * read index, and is tested again.  If it would change something by then, it continues as a write.
  * It also does if a write of its connection follows: in RPOP q, LPUSH q x the pop stays in front.
  *
+ * In a pipeline, the write qualifies only if all unanswered requests of its connection wait for
+ * that index too, so that nothing of the connection is under way.  Once one of them goes to the
+ * leader, all later ones follow it.
+ *
  * The write is never forwarded as a read.  A retried attempt could arrive late and take effect, and
  * only the log would show that the write has already been answered.
  */
@@ -30,11 +34,17 @@ static bool may_answer_now(const struct shard *shard, struct replica *replica,
 /* Returns true if waiting for a read index is likely to pay off for a no-op write.  A follower is
  * usually one commit behind its client, who may have just released the lock that it asks for, so
  * waiting would only add a round trip.  But a client that repeats a command without pause would
- * never let the follower catch up. */
+ * never let the follower catch up.
+ *
+ * The next request of a pipeline may send the write to the leader after all.  That costs little if
+ * it would have been forwarded anyway, as pops and the writes of a follower are. */
 static bool is_worth_an_index(const struct replica *replica, const struct request *request)
 {
-    return !request->is_followed && !conn_has_input(request->conn) &&
-           (seen_is_applied(replica, request->conn) || request->follows_same_command);
+    bool may_be_followed = request->command->is_noop != NULL &&
+                           (!replica_is_leader(replica) || request_is_pop(request));
+    return request->follows_unanswered ||
+           ((may_be_followed || (!request->is_followed && !conn_has_input(request->conn))) &&
+            (seen_is_applied(replica, request->conn) || request->follows_same_command));
 }
 
 /* Returns true if this node has accepted requests that may not be in its replica's log yet. */
@@ -63,6 +73,9 @@ bool route_as_read(struct dispatch *dispatch, struct request *request)
 {
     struct shard *shard = dispatch->shard;
     struct replica *replica = consensus_replica(shard->consensus, request->scope);
+    if (request->follows_unanswered && !local_reads_hold_all_before(replica, request)) {
+        return false;
+    }
     struct noop_write write = {
         .call = { .command = request->command, .argc = request->argc, .argv = request->argv },
         .place = request->place,
@@ -74,7 +87,7 @@ bool route_as_read(struct dispatch *dispatch, struct request *request)
         request->wire_bytes > LOCAL_READ_BYTES_MAX) {
         return false;
     }
-    bool is_now = may_answer_now(shard, replica, request);
+    bool is_now = !request->follows_unanswered && may_answer_now(shard, replica, request);
     if ((!is_now &&
          !(is_worth_an_index(replica, request) && local_reads_have_room(dispatch, replica))) ||
         !may_change_nothing(dispatch, replica, request, &write) ||

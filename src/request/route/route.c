@@ -68,15 +68,14 @@ static void route_split(struct dispatch *dispatch, struct request *request)
     mem_free(argv);
 }
 
-/* Returns true if the write is worth testing for being a no-op.  A write that follows unanswered
- * requests of its connection is not, since it would have to wait for them. */
+/* Returns true if the write is worth testing for being a no-op.  A script that follows unanswered
+ * requests of its connection is not. */
 static inline bool may_be_noop(const struct request *request)
 {
     const struct command *command = request->command;
-    return !request->follows_unanswered &&
-           (command->is_noop != NULL
-                ? !(command->id == COMMAND_ID_set && request->argc == 3)
-                : (command->flags & COMMAND_SCRIPT) != 0 && request_is_write(request));
+    return command->is_noop != NULL ? !(command->id == COMMAND_ID_set && request->argc == 3)
+                                    : (command->flags & COMMAND_SCRIPT) != 0 &&
+                                          request_is_write(request) && !request->follows_unanswered;
 }
 
 void route_keys(struct dispatch *dispatch, struct request *request, bool is_write)

@@ -290,6 +290,40 @@ TEST(a_pop_stays_behind_the_push_of_its_pipeline)
     several_free(&nodes);
 }
 
+TEST(a_pipeline_of_polls_logs_nothing)
+{
+    static const char polls_text[] = "RPOP high\r\nRPOP q\r\nGET lock\r\nSET lock me NX\r\n"
+                                     "XREADGROUP GROUP g c STREAMS stream >\r\nZPOPMIN low\r\n";
+    for (uint32_t i = 0; i < 4; i++) {
+        struct several nodes = four(i, i % 2 == 0 ? "readindex" : "lease");
+        struct machine *const holders[] = { nodes.leader, nodes.first, nodes.second };
+        CHECK(i < 2 || says(nodes.leader, "CONFIG SET CLUSTER redeliver q", "+OK"));
+        CHECK(says(nodes.leader, "XREADGROUP GROUP g c STREAMS stream >", "*-1"));
+        wait_ms(&nodes, 1000);
+        uint64_t last = replica_on(&nodes, nodes.leader)->window_last;
+        for (uint32_t at = 0; at < ARRAY_COUNT(holders); at++) {
+            send_text(holders[at], polls_text);
+            CHECK(begins(answers(holders[at], 200),
+                         "$-1\r\n$-1\r\n$5\r\nowner\r\n$-1\r\n*-1\r\n*0\r\n"));
+        }
+        CHECK_EQ(replica_on(&nodes, nodes.leader)->window_last, last);
+        several_free(&nodes);
+    }
+}
+
+/* The follower has not heard of the job when the polls arrive. */
+TEST(a_poll_that_finds_a_job_takes_the_later_ones_along)
+{
+    struct several nodes = four(8, "readindex");
+    sim_net_clog(nodes.world, nodes.leader->node, nodes.first->node, 100 * (uint64_t)MS);
+    CHECK(begins(say(nodes.leader, "RPUSH {a}new job", 50), ":1"));
+    send_text(nodes.first, "LMOVE {a}new {a}taken LEFT LEFT\r\nRPOP {a}taken\r\n");
+    wait_ms(&nodes, 2);
+    CHECK_EQ(nodes.first->minidb->dispatch.local_reads.count, 2);
+    CHECK(begins(answers(nodes.first, 1000), "$3\r\njob\r\n$3\r\njob\r\n"));
+    several_free(&nodes);
+}
+
 /* The push arrives while the pop waits for its index, and then finds the job of another client. */
 TEST(and_in_front_of_the_requests_that_follow_it)
 {
