@@ -81,14 +81,12 @@ void forward_wire_outline_write(const struct command *command, uint32_t argc,
     }
 }
 
-size_t forward_wire_request_write(const struct forward_wire_request *request, struct slice call,
-                                  char *to)
+size_t forward_wire_request_write(const struct forward_wire_request *request, char *to)
 {
     bool has_origin = request->origin.node != 0;
     uint64_t source = (uint64_t)request->independent_by << 16 | request->source |
                       (request->lists_keys ? SOURCE_LISTS_KEYS : 0) |
                       (request->seed != 0 ? SOURCE_HAS_SEED : 0);
-    ASSERT(call.size > 0);
     ASSERT(!has_origin || request->origin.floor <= request->origin.seq);
     store_u64(to, request->id);
     char *at = varint_write(to + 8, request->group);
@@ -111,8 +109,7 @@ size_t forward_wire_request_write(const struct forward_wire_request *request, st
         at += 8;
     }
     ASSERT(at - to <= FORWARD_WIRE_HEAD_BYTES_MAX);
-    memcpy(at, call.data, call.size);
-    return (size_t)(at - to) + call.size;
+    return (size_t)(at - to);
 }
 
 size_t forward_wire_answer_write(const struct forward_wire_answer *answer, char *to)

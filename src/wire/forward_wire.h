@@ -76,9 +76,8 @@ size_t forward_wire_call_size(const struct command *command, uint32_t argc,
 /* Writes forward_wire_call_size bytes; argv[0] is replaced by the command's name. */
 void forward_wire_call_write(const struct command *command, uint32_t argc, const struct slice *argv,
                              char *to);
-/* Writes at most FORWARD_WIRE_HEAD_BYTES_MAX and call.size bytes; returns how many. */
-size_t forward_wire_request_write(const struct forward_wire_request *request, struct slice call,
-                                  char *to);
+/* Writes what precedes the call, at most FORWARD_WIRE_HEAD_BYTES_MAX bytes; returns how many. */
+size_t forward_wire_request_write(const struct forward_wire_request *request, char *to);
 
 /* Both move *left behind what they read.  The call's arguments borrow from *left, and its argv is
  * `args` (grows).  False: malformed; *left stays, and *out is undefined. */

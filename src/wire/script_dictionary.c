@@ -119,25 +119,39 @@ void references_free(struct references *references)
     mem_free(references);
 }
 
-void references_restore(const struct references *references, struct command_args *args,
-                        struct forward_wire_call *call)
+struct spool *references_restore(const struct references *references, struct slice *argv,
+                                 size_t *bytes)
 {
+    struct forward_wire_call call = { .bytes = *bytes };
     for (uint32_t i = 0; i < references->count; i++) {
-        ASSERT(references->items[i].argument < call->argc);
-        args->argv[references->items[i].argument] = text_lend(references->items[i].text, call);
+        argv[references->items[i].argument] = text_lend(references->items[i].text, &call);
     }
+    *bytes = call.bytes;
+    return call.spool;
 }
 
-size_t dictionary_request_write(const struct dictionary *dictionary, struct dictionary_sent *sent,
-                                const struct forward_wire_request *request, struct slice call,
-                                const struct references *references, char *to)
+/* Writes the call with the arguments empty that the references have, and returns its end. */
+static char *rest_write(const struct call *call, const struct references *references, char *to)
+{
+    size_t bytes = call->argc * sizeof(struct slice);
+    struct slice *rest = memcpy(mem_alloc(bytes), call->argv, bytes);
+    for (uint32_t i = 0; i < references->count; i++) {
+        rest[references->items[i].argument].size = 0;
+    }
+    forward_wire_call_write(call->command, call->argc, rest, to);
+    to += forward_wire_call_size(call->command, call->argc, rest);
+    mem_free(rest);
+    return to;
+}
+
+size_t dictionary_call_write(const struct dictionary *dictionary, struct dictionary_sent *sent,
+                             const struct call *call, const struct references *references, char *to)
 {
     if (sent->generation != dictionary->generation) {
         *sent = (struct dictionary_sent){ .generation = dictionary->generation };
     }
-    char *at = to + forward_wire_request_write(request, slice_make("\0\0", MARK_BYTES), to);
-    memcpy(at, call.data, call.size);
-    at = varint_write(at + call.size, dictionary->generation);
+    memset(to, 0, MARK_BYTES);
+    char *at = varint_write(rest_write(call, references, to + MARK_BYTES), dictionary->generation);
     at = varint_write(at, references->count);
     for (uint32_t i = 0; i < references->count; i++) {
         const struct reference *item = &references->items[i];

@@ -23,6 +23,8 @@
 #include "base/limits.h"
 #include "wire/forward_wire.h"
 
+struct call;
+
 /* A numbered set of script texts that forwarded calls refer to.  A zeroed struct is an empty
  * dictionary. */
 struct dictionary {
@@ -65,17 +67,17 @@ struct references *references_take(struct dictionary *dictionary, size_t limit_b
                                    const struct command *command, uint32_t argc,
                                    const struct slice *argv, struct slice **out_argv);
 void references_free(struct references *references);
-/* Puts the script texts that references_take removed back into a forwarded command that was decoded
- * into `args`. */
-void references_restore(const struct references *references, struct command_args *args,
-                        struct forward_wire_call *call);
+/* Lets the arguments that references_take has emptied point to their texts.  Returns the spool in
+ * which the first text lies, and adds the sizes of the others to *bytes. */
+struct spool *references_restore(const struct references *references, struct slice *argv,
+                                 size_t *bytes);
 
-/* Encodes a request like forward_wire_request_write, plus up to references->wire_bytes for the
- * scripts that it refers to.  The bytes must then be sent, because the scripts' texts are marked as
- * sent on this connection. */
-size_t dictionary_request_write(const struct dictionary *dictionary, struct dictionary_sent *sent,
-                                const struct forward_wire_request *request, struct slice call,
-                                const struct references *references, char *to);
+/* Encodes a call whose texts the references have, and returns its size.  That is at most the size
+ * of the call without them, plus references->wire_bytes.  The bytes must then be sent, because the
+ * texts are marked as sent on this connection. */
+size_t dictionary_call_write(const struct dictionary *dictionary, struct dictionary_sent *sent,
+                             const struct call *call, const struct references *references,
+                             char *to);
 
 /* ── receiving ───────────────────────────────────────────────────────────────────────────────── */
 

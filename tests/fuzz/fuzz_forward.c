@@ -34,12 +34,11 @@ static void request_again(const struct forward_wire_request *request,
     }
     const struct command command = { .name = name };
     size_t call_size = forward_wire_call_size(&command, call->argc, call->argv);
-    char *bytes = mem_alloc(2 * call_size + FORWARD_WIRE_HEAD_BYTES_MAX);
-    char *to = bytes + call_size;
-    forward_wire_call_write(&command, call->argc, call->argv, bytes);
-    size_t size = forward_wire_request_write(request, slice_make(bytes, call_size), to);
-    ASSERT(size <= call_size + FORWARD_WIRE_HEAD_BYTES_MAX);
-    struct slice left = slice_make(to, size);
+    char *bytes = mem_alloc(call_size + FORWARD_WIRE_HEAD_BYTES_MAX);
+    size_t head_size = forward_wire_request_write(request, bytes);
+    ASSERT(head_size <= FORWARD_WIRE_HEAD_BYTES_MAX);
+    forward_wire_call_write(&command, call->argc, call->argv, bytes + head_size);
+    struct slice left = slice_make(bytes, head_size + call_size);
     struct forward_wire_request request_read;
     struct forward_wire_call call_read;
     struct command_args args = { 0 };

@@ -133,7 +133,7 @@ static void followers_take_back(struct forward *forward, struct kept_group *grou
         struct kept *kept = OWNER_OF(at, struct kept, in_group);
         at = at->next;
         if (follows_orphan((const void *)all->data, orphans, &kept->request.asker)) {
-            struct request request = kept_as_given(forward, kept);
+            struct request request = kept_as_given(kept);
             repetition_add(all, &request, kept->since_ms);
             kept->doubts = 0;
             forward_settle(forward, kept);

@@ -268,3 +268,27 @@ bool kept_answers_take(struct forward *forward, struct slice body)
     }
     return true;
 }
+
+void remote_own_answers_take(struct forward *forward)
+{
+    forward->answering_link = 0;
+    forward_answers_take(forward);
+    while (forward->own_answers.size > 0) {
+        /* The buffer is detached, because taking an answer may add others. */
+        struct buffer taken = forward->own_answers;
+        forward->own_answers = (struct buffer){ 0 };
+        forward->links[0]->bytes = 0;
+        struct forward_wire_answer answer;
+        for (struct slice left = buffer_slice(&taken); forward_own_answer_next(&left, &answer);) {
+            bool is_ours = answer_take(forward, &answer);
+            ASSERT(is_ours);
+        }
+        taken.size = 0;
+        if (forward->own_answers.capacity == 0 && taken.capacity <= FORWARD_FRAME_BYTES) {
+            forward->own_answers = taken;
+        } else {
+            buffer_free(&taken);
+        }
+        forward_answers_take(forward);
+    }
+}

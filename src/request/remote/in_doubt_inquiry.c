@@ -123,8 +123,8 @@ static uint32_t partition_of(struct forward *forward, const struct kept *kept)
     if (kept->request.scope < GROUP_WIDE) {
         return kept->request.scope;
     }
-    struct request write = forward_kept_request(forward, kept);
-    return overlay_home(forward->dispatch->shard, write.command, write.argc, write.argv);
+    const struct request *write = &kept->request;
+    return overlay_home(forward->dispatch->shard, write->command, write->argc, write->argv);
 }
 
 /* Returns the Raft group whose leader to ask next, or NULL if enough is known.  The group's own
@@ -223,8 +223,7 @@ static void inquire(struct forward *forward, struct kept_group *group, struct ke
 static void overtaken_answer(struct forward *forward, struct kept *kept)
 {
     struct dispatch *dispatch = forward->dispatch;
-    struct request borrowed = forward_kept_request(forward, kept);
-    struct request *request = request_copy(&borrowed);
+    struct request *request = request_copy(&kept->request);
     struct command_ctx prepared;
     kept->doubts = 0;
     forward_settle(forward, kept);

@@ -278,26 +278,6 @@ void remote_on_frame(struct forward *forward, const struct peer_event *event, ui
     }
 }
 
-void remote_own_answers_take(struct forward *forward)
-{
-    struct asking_link *own = forward->links[0];
-    forward->answering_link = 0;
-    forward_answers_take(forward);
-    while (own->first != NULL) {
-        struct asking_link taken = *own;
-        own->first = NULL;
-        own->last = NULL;
-        own->bytes = 0;
-        for (struct answers_frame *at = taken.first; at != NULL; at = at->next) {
-            bool is_ours = kept_answers_take(forward, buffer_slice(&at->bytes));
-            ASSERT(is_ours);
-        }
-        taken.refused = NULL;
-        forward_link_clear(&taken);
-        forward_answers_take(forward);
-    }
-}
-
 void remote_flush(struct forward *forward, uint64_t now_ms)
 {
     forward_flush_begin(forward, now_ms);

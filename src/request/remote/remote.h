@@ -47,7 +47,7 @@ bool kept_has_strayed(struct forward *forward, struct kept *kept, struct slice r
  * come. */
 void remote_unpark(struct forward *forward);
 /* Returns a forwarded request as it was originally passed to forward_send. */
-struct request kept_as_given(struct forward *forward, const struct kept *kept);
+struct request kept_as_given(const struct kept *kept);
 /* Sends the due inquiries about in-doubt writes, and lets each group's queue resume once it knows
  * which writes have run. */
 void inquiries_step(struct forward *forward);

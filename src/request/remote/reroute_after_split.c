@@ -57,9 +57,9 @@ static void drop(struct forward *forward, struct kept *kept)
     forward_settle(forward, kept);
 }
 
-struct request kept_as_given(struct forward *forward, const struct kept *kept)
+struct request kept_as_given(const struct kept *kept)
 {
-    struct request request = forward_kept_request(forward, kept);
+    struct request request = kept->request;
     request.conn = asker_conn(&request.asker);
     if (request_only_reads(&request) && !kind_is_step(request.kind)) {
         request_become(&request, REQUEST_READ);
@@ -82,7 +82,7 @@ bool kept_has_strayed(struct forward *forward, struct kept *kept, struct slice r
     if (kind_is_step(kept->request.kind) || is_standing || !overlay_answer_is_outside(resp)) {
         return false;
     }
-    struct request request = kept_as_given(forward, kept);
+    struct request request = kept_as_given(kept);
     if (kept->request.kind == REQUEST_SHADOW || !span_is_possible(forward->dispatch, &request)) {
         return false;
     }
@@ -110,7 +110,7 @@ bool kept_has_strayed(struct forward *forward, struct kept *kept, struct slice r
  * may still become a cross-group transaction. */
 static bool may_stray(struct forward *forward, const struct kept *kept, struct conn *conn)
 {
-    struct request request = kept_as_given(forward, kept);
+    struct request request = kept_as_given(kept);
     return conn != NULL && route_may_stray(forward->dispatch, &request);
 }
 
@@ -158,7 +158,7 @@ static bool awaits_former_leader(const struct kept *kept)
 
 static void sort_anew(struct forward *forward, struct kept *kept)
 {
-    struct request request = kept_as_given(forward, kept);
+    struct request request = kept_as_given(kept);
     list_push(&forward->ages, &kept->in_age);
     if (kept_is_numbered(kept)) {
         list_push(&forward->writes, &kept->in_writes);
@@ -261,7 +261,7 @@ static bool hands_over(struct forward *forward, struct kept *kept, struct conn_i
         (is_first && !asker_has_its_turn(&kept->request.asker))) {
         return false;
     }
-    struct request request = kept_as_given(forward, kept);
+    struct request request = kept_as_given(kept);
     if (!route_in_order(forward->dispatch, &request, is_first)) {
         return false;
     }
@@ -278,7 +278,7 @@ static void unplaced_end(struct forward *forward, struct kept *kept)
         kept_fail(forward, kept, READ_LOST_ITS_PLACE);
         return;
     }
-    struct request request = kept_as_given(forward, kept);
+    struct request request = kept_as_given(kept);
     route_split_again(forward->dispatch, &request, /* may_be_done= */ kept->doubts > 0);
     forward_settle(forward, kept);
 }

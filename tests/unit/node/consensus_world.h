@@ -658,28 +658,26 @@ static void op_answered(struct world *world, struct op *op, struct slice resp)
 
 static void answers_collect(struct machine *host)
 {
-    struct asking_link *own = host->node.cluster.forward->links[0];
-    forward_answers_take(host->node.cluster.forward);
-    for (struct answers_frame *at = own->first; at != NULL; at = at->next) {
-        struct slice left = buffer_slice(&at->bytes);
-        while (left.size > 0) {
-            struct forward_wire_answer answer;
-            CHECK(forward_wire_answer_read(&left, &answer));
-            if (answer.id == 0) {
-                continue;
-            }
-            struct op *op = &host->world->ops[answer.id - 1];
-            CHECK_EQ(op->host, host->at);
-            if (answer.kind == FORWARD_ANSWER_REPEATED || answer.kind == FORWARD_ANSWER_CHARGE) {
-                continue; /* It only announces the answer that follows. */
-            }
-            CHECK(answer.kind == FORWARD_ANSWER_WHOLE || answer.kind == FORWARD_ANSWER_REFUSED);
-            op_answered(host->world, op,
-                        answer.kind == FORWARD_ANSWER_REFUSED ? slice_from("-REFUSED\r\n")
-                                                              : answer.resp);
+    struct forward *forward = host->node.cluster.forward;
+    forward_answers_take(forward);
+    struct forward_wire_answer answer;
+    for (struct slice left = buffer_slice(&forward->own_answers);
+         forward_own_answer_next(&left, &answer);) {
+        if (answer.id == 0) {
+            continue;
         }
+        struct op *op = &host->world->ops[answer.id - 1];
+        CHECK_EQ(op->host, host->at);
+        if (answer.kind == FORWARD_ANSWER_REPEATED || answer.kind == FORWARD_ANSWER_CHARGE) {
+            continue; /* It only announces the answer that follows. */
+        }
+        CHECK(answer.kind == FORWARD_ANSWER_WHOLE || answer.kind == FORWARD_ANSWER_REFUSED);
+        op_answered(host->world, op,
+                    answer.kind == FORWARD_ANSWER_REFUSED ? slice_from("-REFUSED\r\n")
+                                                          : answer.resp);
     }
-    forward_link_clear(own);
+    forward->own_answers.size = 0;
+    forward_link_clear(forward->links[0]);
 }
 
 /* ── judging ─────────────────────────────────────────────────────────────────────────────────── */

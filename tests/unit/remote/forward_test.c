@@ -679,15 +679,14 @@ static void request_put(struct buffer *to, const char *command, uint32_t group, 
     struct slice argv[3] = { slice_from(command), slice_make(key, 4), slice_from("v") };
     argv[1].size = argc > 3 ? sizeof(key) : 4;
     argc = argc > 3 ? 3 : argc;
-    char *call = malloc(forward_wire_call_size(&named, argc, argv));
-    forward_wire_call_write(&named, argc, argv, call);
     struct forward_wire_request request = {
         .id = 5, .group = group, .term = 5, .is_write = is_write
     };
     size_t size = forward_wire_call_size(&named, argc, argv);
     char *at = buffer_reserve(to, size + FORWARD_WIRE_HEAD_BYTES_MAX);
-    to->size += forward_wire_request_write(&request, slice_make(call, size), at);
-    free(call);
+    size_t head_size = forward_wire_request_write(&request, at);
+    forward_wire_call_write(&named, argc, argv, at + head_size);
+    to->size += head_size + size;
 }
 
 TEST(malformed_frames_end_the_link)

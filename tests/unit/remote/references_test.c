@@ -12,9 +12,10 @@ static bool refer(struct world *world, uint64_t term, uint32_t generation, uint3
 {
     static const char call[] = "\0\0\3get\1\0";
     struct buffer body = { 0 };
-    char *to = buffer_reserve(&body, FORWARD_WIRE_HEAD_BYTES_MAX + sizeof(call));
-    body.size = forward_wire_request_write(&(struct forward_wire_request){ .id = 5, .term = term },
-                                           slice_make(call, sizeof(call) - 1), to);
+    char *to = buffer_reserve(&body, FORWARD_WIRE_HEAD_BYTES_MAX);
+    body.size =
+        forward_wire_request_write(&(struct forward_wire_request){ .id = 5, .term = term }, to);
+    buffer_append(&body, call, sizeof(call) - 1);
     buffer_append_varint(&body, generation);
     buffer_append_varint(&body, 1);
     buffer_append_varint(&body, argument);

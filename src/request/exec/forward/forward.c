@@ -130,8 +130,7 @@ void forward_free(struct forward *forward)
     forward_long_deinit(forward);
     dictionary_clear(&forward->dictionary);
     write_index_deinit(&forward->settled);
-    mem_free(forward->pairs.args.argv);
-    mem_free(forward->pairs.table.args.argv);
+    buffer_free(&forward->own_answers);
     mem_free(forward->releases);
     mem_free(forward->routes);
     mem_free(forward->links);
@@ -170,7 +169,9 @@ static size_t call_bytes(const struct kept *kept)
 
 static uint64_t kept_bytes(const struct kept *kept)
 {
-    return sizeof(*kept) + call_bytes(kept) + kept->partial.capacity;
+    /* forward_long_bytes counts the arguments of a long call. */
+    size_t slices = kept->long_call == NULL ? kept->request.argc * sizeof(struct slice) : 0;
+    return sizeof(*kept) + slices + call_bytes(kept) + kept->partial.capacity;
 }
 
 static size_t kept_wire_bytes(const struct kept *kept)
@@ -731,11 +732,8 @@ static size_t kept_write(struct forward *forward, struct kept *kept, char *to)
         .seed = kept->request.seed,
     };
     group_place(forward, group);
-    struct slice call = slice_make(kept->call, kept->call_size);
-    return LIKELY(kept->code == NULL)
-               ? forward_wire_request_write(&request, call, to)
-               : dictionary_request_write(&forward->dictionary, &group->route->sent, &request, call,
-                                          kept->code, to);
+    size_t size = forward_wire_request_write(&request, to);
+    return size + forward_kept_call_write(forward, kept, to + size);
 }
 
 bool forward_has_heard(const struct forward *forward, uint64_t number, uint64_t within_ms)
@@ -820,7 +818,7 @@ bool forward_own_next(struct forward *forward, struct request *out)
 {
     struct kept *kept = route_next(forward, own_route(forward));
     if (kept != NULL) {
-        *out = forward_kept_request(forward, kept);
+        *out = kept->request;
         own_begin(forward, kept, out);
     }
     return kept != NULL;

@@ -74,8 +74,9 @@ struct kept {
     uint64_t writes_before;      /* of its group */
     uint64_t home_writes_before; /* see forward->home_writes */
     uint64_t first_id, id;       /* of the first and the latest sending; 0: none */
-    uint32_t slot, call_size;
-    uint32_t doubts; /* sendings that were not refused */
+    uint32_t slot;
+    uint32_t call_size; /* on the wire: of its outline if it is long, and without its `code` */
+    uint32_t doubts;    /* sendings that were not refused */
     enum kept_sending sending;
     enum kept_numbering numbering;
     /* The flags are independent of these states. */
@@ -108,12 +109,12 @@ struct kept {
      * those here that it has used without declaring them. */
     struct changed_keys *changed;
     struct buffer partial;       /* of an answer that comes in parts */
-    struct long_call *long_call; /* owned; NULL: `call` is more than an outline */
-    struct references *code;     /* owned: what `call` leaves out; may be NULL */
-    /* Its arguments are kept as they are sent, in `call`: forward_kept_request reads them.  The
-     * term of another node's request is the one in which this node led when it came. */
+    struct long_call *long_call; /* owned; NULL: it fits into a frame */
+    struct references *code;     /* owned: the scripts among its arguments; may be NULL */
+    /* It stays parsed, and is encoded only when it leaves this node.  The term of another node's
+     * request is the one in which this node led when it came. */
     struct request request;
-    char call[]; /* forward_wire_call_write */
+    struct slice argv[]; /* of `request`, and then the arguments' bytes */
 };
 
 static inline void kept_move_sending(struct kept *kept, enum kept_sending sending)
@@ -210,7 +211,7 @@ struct answers_frame {
 struct asking_link {
     uint64_t link;
     bool takes_repeated;                /* the asker wants FORWARD_ANSWER_REPEATED */
-    struct answers_frame *first, *last; /* owned */
+    struct answers_frame *first, *last; /* owned; our own link has forward->own_answers instead */
     uint64_t bytes;
     struct link_credit *credit; /* owned; NULL: no long answer was asked for */
     uint64_t *refused; /* owned bit set of groups: refuse all until one is marked as renewed */
@@ -226,14 +227,12 @@ struct pairs {
     uint64_t unentered;
     /* This is the first one of this turn that is paired; 0: none is. */
     uint64_t first;
-    struct command_args args; /* owned: scratch of decoding */
     struct read_table table;
 };
 
 /* What some writes may have changed (forward_written_key_lookup.c).  A zeroed one is empty. */
 struct write_index {
-    struct buffer changes;    /* owned */
-    struct command_args args; /* owned: scratch of decoding */
+    struct buffer changes; /* owned */
 };
 
 struct forward {
@@ -296,7 +295,10 @@ struct forward {
     struct release *releases; /* owned: by partition; NULL until a long answer comes */
     uint64_t release_ms;      /* when they are looked at next; UINT64_MAX: none is due */
     uint64_t inquiry_ms;      /* The next inquiry is due then; UINT64_MAX: none is. */
-    uint64_t answering_link;  /* whose answers are being taken; 0: our own */
+    /* The answers to what this node has asked itself: each a struct forward_wire_answer, followed
+     * by its reply. */
+    struct buffer own_answers;
+    uint64_t answering_link; /* whose answers are being taken; 0: our own */
 
     struct command_args args; /* scratch of decoding */
     bool has_news;            /* remote_flush has something to do right now */
@@ -401,12 +403,11 @@ void kept_refused(struct forward *forward, uint64_t id);
 
 /* ── forward_large_requests.c ────────────────────────────────────────────────────────────────── */
 
-/* With its call or its outline, without an origin, and in no list of forward.c. */
+/* With its arguments, without an origin, and in no list of forward.c. */
 struct kept *forward_kept_new(struct forward *forward, const struct request *request);
 void forward_kept_free(struct forward *forward, struct kept *kept);
-/* The request with its arguments, which are valid until forward->args is used again. */
-struct request forward_kept_request(struct forward *forward, const struct kept *kept);
-struct request forward_kept_request_in(const struct kept *kept, struct command_args *args);
+/* Encodes its call for the leader of its group, and returns the size. */
+size_t forward_kept_call_write(struct forward *forward, const struct kept *kept, char *to);
 uint64_t kept_due_ms(const struct forward *forward, const struct kept *kept);
 /* The next request in `ages` after *passed whose time is up; or NULL. It moves *passed over those
  * that have more time, and lowers *out_ms to when they are due. */
@@ -551,6 +552,8 @@ void forward_credit_return(struct link_credit *credit, uint64_t request);
 
 /* Takes what has been answered to other nodes since the last call. */
 void forward_answers_take(struct forward *forward);
+/* Takes the first answer off what forward->own_answers has held.  Returns false at the end. */
+bool forward_own_answer_next(struct slice *left, struct forward_wire_answer *out);
 /* Tells the asker, if it wants to know, that the answer to this request comes from the sessions. */
 void forward_announce_repeated(struct forward *forward, uint64_t link, uint64_t request,
                                struct slice changed_keys);

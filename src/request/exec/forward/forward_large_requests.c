@@ -52,7 +52,6 @@ struct long_call {
     size_t offset;
     /* The number of attempts that have sent all their argument bytes. */
     uint32_t sendings;
-    /* The arguments of kept->request follow this struct in the same allocation. */
 };
 
 /* Returns how many writes have been forwarded so far that may be recorded in the same partition's
@@ -85,12 +84,17 @@ struct kept *forward_kept_new(struct forward *forward, const struct request *req
     bool is_long = FORWARD_WIRE_HEAD_BYTES_MAX + size > PEER_FRAME_BYTES_MAX;
     struct slice *rest = NULL;
     struct references *code = code_take(forward, request, size, &rest);
+    const struct slice *argv = code != NULL ? rest : request->argv;
     if (UNLIKELY(code != NULL)) {
         size = forward_wire_call_size(request->command, request->argc, rest);
     } else if (UNLIKELY(is_long)) {
         size = forward_wire_outline_size(request->command, request->argc, request->argv);
     }
-    struct kept *kept = mem_alloc(sizeof(*kept) + size);
+    /* Only a long call shares its spool, which may hold much more than a short one. */
+    struct spool *spool = is_long ? request->spool : NULL;
+    size_t argv_bytes =
+        is_long ? argv_copy_size(request->argc, argv, spool) : request->argc * sizeof(*argv) + size;
+    struct kept *kept = mem_alloc(sizeof(*kept) + argv_bytes);
     uint32_t partitions = forward->consensus->partitions;
     *kept = (struct kept){
         .arrived_ms = forward->now_ms,
@@ -100,6 +104,9 @@ struct kept *forward_kept_new(struct forward *forward, const struct request *req
         /* The copy omits everything that only the client's connection knows, so that it runs the
          * same way on any node. */
         .request = { .command = request->command,
+                     .argc = request->argc,
+                     .argv = kept->argv,
+                     .wire_bytes = size,
                      .has_asker = true,
                      .asker = request->asker,
                      .scope = request->scope,
@@ -118,21 +125,18 @@ struct kept *forward_kept_new(struct forward *forward, const struct request *req
     }
     kept->home_writes_before = home_writes(forward, kept);
     forward->home_writes[kept->request.home] += request_runs_once(request);
+    /* The command has the name here that another node would get. */
+    kept->argv[0] = slice_from(command_container(request->command)->name);
+    (void)argv_copy(kept->argv + 1, request->argc - 1, argv + 1, spool);
     if (UNLIKELY(code != NULL)) {
-        forward_wire_call_write(request->command, request->argc, rest, kept->call);
+        kept->request.spool = references_restore(code, kept->argv, &kept->request.wire_bytes);
         mem_free(rest);
-    } else if (LIKELY(!is_long)) {
-        forward_wire_call_write(request->command, request->argc, request->argv, kept->call);
-    } else {
-        forward_wire_outline_write(request->command, request->argc, request->argv, kept->call);
-        struct long_call *call = kept->long_call =
-            mem_alloc(sizeof(*call) + argv_copy_size(request->argc, request->argv, request->spool));
-        *call = (struct long_call){ .kept = kept };
-        kept->request.argc = request->argc;
-        kept->request.argv = argv_copy(call + 1, request->argc, request->argv, request->spool);
-        kept->request.spool = spool_share(request->spool);
+    } else if (UNLIKELY(is_long)) {
+        kept->long_call = mem_alloc(sizeof(*kept->long_call));
+        *kept->long_call = (struct long_call){ .kept = kept };
+        kept->request.spool = spool_share(spool);
         kept->request.wire_bytes = command_encode_max(request->argc, request->argv);
-        list_push(&forward->long_calls, &call->in_calls);
+        list_push(&forward->long_calls, &kept->long_call->in_calls);
     }
     return kept;
 }
@@ -160,28 +164,19 @@ void forward_kept_free(struct forward *forward, struct kept *kept)
     mem_free(kept);
 }
 
-struct request forward_kept_request(struct forward *forward, const struct kept *kept)
+size_t forward_kept_call_write(struct forward *forward, const struct kept *kept, char *to)
 {
-    return forward_kept_request_in(kept, &forward->args);
-}
-
-struct request forward_kept_request_in(const struct kept *kept, struct command_args *args)
-{
-    struct request request = kept->request;
-    if (LIKELY(kept->long_call == NULL)) {
-        struct forward_wire_call call;
-        struct slice left = slice_make(kept->call, kept->call_size);
-        bool is_call = forward_wire_call_read(&left, args, &call);
-        ASSERT(is_call && left.size == 0);
-        if (UNLIKELY(kept->code != NULL)) {
-            references_restore(kept->code, args, &call);
-        }
-        request.spool = call.spool;
-        request.argc = call.argc;
-        request.argv = call.argv;
-        request.wire_bytes = call.bytes;
+    const struct request *request = &kept->request;
+    if (UNLIKELY(kept->code != NULL)) {
+        struct call call = { .command = request->command,
+                             .argc = request->argc,
+                             .argv = request->argv };
+        return dictionary_call_write(&forward->dictionary, &kept->group->route->sent, &call,
+                                     kept->code, to);
     }
-    return request;
+    (LIKELY(kept->long_call == NULL) ? forward_wire_call_write : forward_wire_outline_write)(
+        request->command, request->argc, request->argv, to);
+    return kept->call_size;
 }
 
 /* Returns the link on which more argument bytes of the large request can be sent now, or 0. */

@@ -114,15 +114,32 @@ static struct buffer *frame_with_room(struct asking_link *link, size_t size)
 static void answer_put(struct forward *forward, struct asking_link *link,
                        const struct forward_wire_answer *answer)
 {
-    size_t size = FORWARD_WIRE_ANSWER_HEAD_BYTES_MAX + answer->resp.size;
-    struct buffer *bytes = frame_with_room(link, size);
-    size_t written = forward_wire_answer_write(answer, buffer_reserve(bytes, size));
-    bytes->size += written;
-    link->bytes += written;
+    if (link->link == 0) {
+        buffer_append(&forward->own_answers, answer, sizeof(*answer));
+        buffer_append_slice(&forward->own_answers, answer->resp);
+        link->bytes = forward->own_answers.size;
+    } else {
+        size_t size = FORWARD_WIRE_ANSWER_HEAD_BYTES_MAX + answer->resp.size;
+        struct buffer *bytes = frame_with_room(link, size);
+        size_t written = forward_wire_answer_write(answer, buffer_reserve(bytes, size));
+        bytes->size += written;
+        link->bytes += written;
+    }
     if (UNLIKELY(link->credit != NULL) && answer->kind != FORWARD_ANSWER_CHARGE) {
         forward_credit_return(link->credit, answer->id);
     }
     forward->has_news = true;
+}
+
+bool forward_own_answer_next(struct slice *left, struct forward_wire_answer *out)
+{
+    if (left->size == 0) {
+        return false;
+    }
+    memcpy(out, left->data, sizeof(*out));
+    out->resp.data = left->data + sizeof(*out);
+    *left = slice_make(out->resp.data + out->resp.size, left->size - sizeof(*out) - out->resp.size);
+    return true;
 }
 
 static void reply_put(struct forward *forward, uint64_t link, uint64_t request, struct slice resp,
@@ -143,7 +160,7 @@ static void reply_put(struct forward *forward, uint64_t link, uint64_t request, 
         return;
     }
     struct forward_wire_answer answer = { .id = request };
-    while (resp.size > PART_BYTES) {
+    while (link != 0 && resp.size > PART_BYTES) {
         answer.kind = FORWARD_ANSWER_PART;
         answer.resp = slice_make(resp.data, PART_BYTES);
         answer_put(forward, asking, &answer);

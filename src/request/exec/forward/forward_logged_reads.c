@@ -130,23 +130,20 @@ bool forward_may_log(const struct forward *forward, const struct request *read)
     return read->wire_bytes <= SHADOW_BYTES_MAX && is_loggable(forward, read);
 }
 
-/* Returns true if a copy of the read (a shadow) can be logged.  Decodes the read into *out, which
- * is valid until the next call. */
-static bool may_have_shadow(struct forward *forward, const struct kept *read, struct request *out)
+/* Returns true if a copy of the read (a shadow) can be logged. */
+static bool may_have_shadow(struct forward *forward, const struct kept *read)
 {
-    *out = forward_kept_request_in(read, &forward->pairs.args);
-    return goes_to_other(forward, read) && is_loggable(forward, out) &&
-           request_bundle_kind(out) == BUNDLE_NONE;
+    return goes_to_other(forward, read) && is_loggable(forward, &read->request) &&
+           request_bundle_kind(&read->request) == BUNDLE_NONE;
 }
 
 /* Returns true if the read itself can be logged, rather than a copy of it.  Its stored answer will
  * lack the key's version. */
 static bool may_be_logged(struct forward *forward, const struct kept *kept)
 {
-    struct request read;
     return kept->request.origin.seq != 0 && !kept_was_sent(kept) &&
-           kept->call_size <= LOGGED_READ_BYTES_MAX && may_have_shadow(forward, kept, &read) &&
-           request_may_be_log_entry(&read) && request_may_share(&read);
+           kept->call_size <= LOGGED_READ_BYTES_MAX && may_have_shadow(forward, kept) &&
+           request_may_be_log_entry(&kept->request) && request_may_share(&kept->request);
 }
 
 /* Marks the connection's unsent requests before a read's logged copy (shadow), so that the leader
@@ -170,11 +167,10 @@ static void earlier_await_overlay(struct kept *shadow)
  * cannot have one. */
 static bool shadow_add(struct forward *forward, struct kept *read, const struct request *write)
 {
-    struct request shadow;
-    if (read->group != forward_group(forward, write->scope) ||
-        !may_have_shadow(forward, read, &shadow)) {
+    if (read->group != forward_group(forward, write->scope) || !may_have_shadow(forward, read)) {
         return false;
     }
+    struct request shadow = read->request;
     if (read_needs_version(&read->request)) {
         shadow.command = command_resolve(2, (struct slice[]){ slice_from("getv"), shadow.argv[1] });
     }

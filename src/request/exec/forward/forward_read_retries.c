@@ -176,10 +176,10 @@ static bool may_be_judged(const struct kept *read)
 
 /* Returns true if the leader should report the keys that a resent read uses.  The read may use
  * undeclared keys, and would otherwise count as a read of all keys. */
-static bool may_list_keys(struct forward *forward, const struct kept *kept)
+static bool may_list_keys(const struct kept *kept)
 {
-    struct request read = forward_kept_request_in(kept, &forward->pairs.args);
-    uint32_t effect = command_effect(read.command, read.argc, read.argv);
+    const struct request *read = &kept->request;
+    uint32_t effect = command_effect(read->command, read->argc, read->argv);
     return (effect & (COMMAND_OTHER_KEYS | COMMAND_KEYSPACE)) == COMMAND_OTHER_KEYS &&
            kept->request.asker.kind != ASKER_REMOTE;
 }
@@ -200,7 +200,7 @@ bool reads_let_group_send(struct forward *forward, struct kept_group *group)
             kept_move_sending(kept, SENDING_OVER);
         } else if (kept->is_exposed && may_be_judged(kept)) {
             kept->is_judged = true;
-            if (may_list_keys(forward, kept)) {
+            if (may_list_keys(kept)) {
                 request_become(&kept->request, REQUEST_LISTING_READ);
             }
             kept_move_sending(kept, SENDING_OVER);

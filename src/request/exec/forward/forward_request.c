@@ -4,7 +4,6 @@
  */
 #include "request/exec/forward/forward_internal.h"
 
-#include "base/mem.h"
 #include "partition/overlay.h"
 #include "request/common/common.h"
 
@@ -72,7 +71,6 @@ bool forward_may_write_keys(const struct forward *forward, uint32_t group, const
 {
     enum { STEPS_MAX = 256 };
     const struct list *requests = &forward_group(forward, group)->requests;
-    struct command_args args = { 0 };
     uint32_t steps_left = STEPS_MAX;
     /* Requests that are held back after a group split belong to no group yet, so any of them may
      * write the keys. */
@@ -85,13 +83,12 @@ bool forward_may_write_keys(const struct forward *forward, uint32_t group, const
         }
         may = kept->call_size > LOCAL_READ_BYTES_MAX;
         if (!may) {
-            struct request write = forward_kept_request_in(kept, &args);
-            bool is_young_twin = write.command == call->command && write.argc == call->argc &&
-                                 slice_equal(write.argv[1], call->argv[1]) &&
+            const struct request *write = &kept->request;
+            bool is_young_twin = write->command == call->command && write->argc == call->argc &&
+                                 slice_equal(write->argv[1], call->argv[1]) &&
                                  forward->consensus->now_ms < kept->arrived_ms + script_age_ms;
-            may = !is_young_twin && share_a_key(&write, call, &steps_left);
+            may = !is_young_twin && share_a_key(write, call, &steps_left);
         }
     }
-    mem_free(args.argv);
     return may;
 }

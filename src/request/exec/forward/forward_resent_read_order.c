@@ -95,10 +95,10 @@ void held_note_answer(struct forward *forward, struct kept *write, struct slice 
     if (is_open && (!answer->is_result || error_begins(resp, "UNKNOWN"))) {
         return;
     }
-    struct request request = forward_kept_request(forward, write);
+    const struct request *request = &write->request;
     /* A bundle of requests sent to the delegate node is excluded: it runs there as a transaction,
      * whose repeated answers are not announced. */
-    if (write->changed == NULL && request_bundle_kind(&request) <= BUNDLE_OF_GROUP) {
+    if (write->changed == NULL && request_bundle_kind(request) <= BUNDLE_OF_GROUP) {
         write->not_before = sending_in(answer->id);
     }
     if (write->partner != NULL) {

@@ -124,23 +124,22 @@ void write_index_add(const struct forward *forward, struct write_index *index,
         (kept->request.command->flags & COMMAND_PUBSUB) != 0) {
         return;
     }
-    struct request write = forward_kept_request_in(kept, &index->args);
+    const struct request *write = &kept->request;
     reach_add(&index->changes, kept, CONCERN_SOME_KEY);
-    if (!kind_is_logged_read(write.kind) && has_unnamed_keys(&write)) {
+    if (!kind_is_logged_read(write->kind) && has_unnamed_keys(write)) {
         unnamed_keys_add(&index->changes, kept);
     }
     for (struct key_walk walk = { 0 };
-         command_key_next(write.command, write.argc, write.argv, &walk);) {
+         command_key_next(write->command, write->argc, write->argv, &walk);) {
         change_add(&index->changes, kept,
-                   write.kind == REQUEST_SHADOW ? CONCERN_SHADOW : CONCERN_KEY,
-                   keyspace_hash(&forward->dispatch->shard->keyspace, write.argv[walk.at]));
+                   write->kind == REQUEST_SHADOW ? CONCERN_SHADOW : CONCERN_KEY,
+                   keyspace_hash(&forward->dispatch->shard->keyspace, write->argv[walk.at]));
     }
 }
 
 void write_index_deinit(struct write_index *index)
 {
     buffer_free(&index->changes);
-    mem_free(index->args.argv);
     *index = (struct write_index){ 0 };
 }
 
@@ -272,16 +271,16 @@ struct later_writes write_index_after(const struct forward *forward, struct writ
     if (of_all_keys.not_before == UINT64_MAX) {
         return later;
     }
-    struct request read = forward_kept_request_in(kept, &index->args);
+    const struct request *read = &kept->request;
     const struct changed_keys *hidden = kept->changed;
-    if ((hidden == NULL || hidden->size == 0) && has_unnamed_keys(&read)) {
+    if ((hidden == NULL || hidden->size == 0) && has_unnamed_keys(read)) {
         later_lower_in_group(forward, index, kept, CONCERN_SOME_KEY, &later);
         return later;
     }
     later_lower_in_group(forward, index, kept, CONCERN_ANY_KEY, &later);
     for (struct key_walk walk = { 0 };
-         command_key_next(read.command, read.argc, read.argv, &walk);) {
-        uint64_t hash = keyspace_hash(&forward->dispatch->shard->keyspace, read.argv[walk.at]);
+         command_key_next(read->command, read->argc, read->argv, &walk);) {
+        uint64_t hash = keyspace_hash(&forward->dispatch->shard->keyspace, read->argv[walk.at]);
         later_lower_by_key(index, kept, hash, &later);
     }
     for (size_t at = CHANGED_KEYS_HEAD_BYTES; hidden != NULL && at < hidden->size;

@@ -99,16 +99,16 @@ void read_table_remove(struct read_table *table, struct kept *read)
 static void keys_hash(struct read_table *table, const struct keyspace *keyspace, struct kept *kept)
 {
     struct read_links *links = &kept->links;
-    struct request read = forward_kept_request_in(kept, &table->args);
+    const struct request *read = &kept->request;
     link_remove(&links->by_key);
     table->unhashed--;
-    links->by_keys = mem_alloc(read.argc * sizeof(*links->by_keys));
+    links->by_keys = mem_alloc(read->argc * sizeof(*links->by_keys));
     links->keys_count = 0;
     for (struct key_walk walk = { 0 };
-         command_key_next(read.command, read.argc, read.argv, &walk);) {
-        ASSERT(links->keys_count < read.argc);
+         command_key_next(read->command, read->argc, read->argv, &walk);) {
+        ASSERT(links->keys_count < read->argc);
         link_add(table, &links->by_keys[links->keys_count++], kept,
-                 what_of_key(keyspace_hash(keyspace, read.argv[walk.at])));
+                 what_of_key(keyspace_hash(keyspace, read->argv[walk.at])));
     }
 }
 

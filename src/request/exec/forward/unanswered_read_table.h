@@ -36,8 +36,6 @@ struct read_links {
 
 struct read_table {
     uint64_t count, unhashed;
-    /* Owned scratch space for decoding a read's arguments. */
-    struct command_args args;
     struct read_link *buckets[READ_BUCKETS];
 };
 
