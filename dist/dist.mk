@@ -147,6 +147,6 @@ release:                           ## build the last commit's sources, tarball, 
 try-release:
 	@tools/deps.sh containers
 	@for name in packages image; do \
-	  RELEASE_FILES='$(FILES)' $(PYTHON) tests/containers/test_$$name.py | tee build/tried; \
+	  BUILD='$(BUILD)' RELEASE_FILES='$(FILES)' $(PYTHON) tests/containers/test_$$name.py | tee build/tried; \
 	  tail -1 build/tried | grep -qx '[0-9]* passed, 0 failed'; \
 	done

@@ -280,7 +280,7 @@ chaos-overload: all                ## more load than the machine can take: nobod
 bench: all                         ## minidb beside Valkey and Redis: processor time, throughput, latency, memory (ARGS=--quick)
 	@tools/deps.sh bench
 	@$(MAKE) --no-print-directory -f Makefile -f bench/bench.mk $(addprefix $(B)/bench/,paced_load application_load cluster_load feed_lag zones.so slow_reads.so)
-	@$(is_trained) || [ '$(BUILD)' != pgo ] || $(MAKE) --no-print-directory pgo
+	@[ -n "$$MINIDB" ] || $(is_trained) || [ '$(BUILD)' != pgo ] || $(MAKE) --no-print-directory pgo
 	@MINIDB=$${MINIDB:-build/$(BUILD)/minidb} $(PYTHON) bench/compare.py $(ARGS)
 model: all                         ## a model of the requests a second of 3 to 27 nodes (ARGS=--fit measures its costs)
 	@tools/deps.sh bench

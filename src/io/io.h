@@ -208,8 +208,8 @@ enum io_file_kind {
     IO_FILE_BIRTH, /* file -> result: when it was made, as a number that no copy of it has; 0: the
                       file system does not say */
     IO_FILE_TRUNCATE, /* file, offset: the new size */
-    IO_FILE_ZERO,     /* file, offset, size: writes zeros (really writes them: blocks are allocated)
-                         and syncs */
+    IO_FILE_ZERO,     /* file, offset, size: allocates blocks that read as zeros, by writing
+                         them unless it has IO_FILE_RESERVE, and syncs */
     IO_FILE_RENAME,   /* path -> path_to, atomically replacing it.  Durable only after SYNC_DIR */
     IO_FILE_UNLINK,   /* path */
     IO_FILE_MKDIR,    /* path; an existing directory is success */

@@ -2,6 +2,7 @@
 """The Dockerfile, built on a clean Debian 12 and with this machine's micromamba."""
 
 import json
+import os
 import shutil
 import sys
 
@@ -20,6 +21,7 @@ class Image(debian.Containers):
         cls.make_image("localhost/micromamba", {shutil.which("micromamba"): "/bin/micromamba"})
         cls.buildah("build", "--pull-never", f"--build-arg=BASE={debian.BASE}",
                     "--build-arg=MICROMAMBA=localhost/micromamba", f"--build-arg=COMMIT={COMMIT} 0",
+                    f"--build-arg=BUILD={os.environ.get('BUILD', 'pgo')}",
                     "-f", "dist/container/Dockerfile", "-t", "minidb", ".")
         cls.container = cls.buildah("from", "--pull-never", "localhost/minidb")
 

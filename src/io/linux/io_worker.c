@@ -13,8 +13,8 @@
  * The cost of a trip matters (every acknowledged write pays it): submitting takes one lock that is
  * hardly ever contended and at most one futex wake; ending takes one compare-and-swap, and the
  * loop's eventfd is written only when the loop sleeps (notify decides).  A condition variable would
- * cost a second futex call.  An operation counts as finished before the loop hears of it, so one
- * thread, whose stack is in the cache, serves operations that follow each other.
+ * cost a second futex call.  An operation counts as finished before the loop hears of it, so that
+ * the next one starts no thread.
  *
  * Invariants: `done` is pushed by workers and emptied as a whole by the loop's thread, so a node is
  * never popped singly and the push cannot suffer from ABA.  The lanes' lists are under `mutex`.

@@ -25,7 +25,7 @@
 #include <jansson.h>
 #include <stdio.h>
 
-enum { LONG_STRING_BYTES = 24 };
+enum { LONG_STRING_BYTES = 24, SHOWN_NAME_BYTES = 40 };
 
 /* What is being decoded, and into what. */
 struct json_decoding {
@@ -681,7 +681,11 @@ static bool decode_request(struct json_decoding *decoding)
     }
     const char *unknown = find_unknown(root);
     if (unknown != NULL) {
-        return json_fail(decoding->parser, "unknown member \"%.40s\"", unknown);
+        int shown = (int)strnlen(unknown, SHOWN_NAME_BYTES);
+        while ((unknown[shown] & 0xc0) == 0x80) {
+            shown--; /* The cut must not split a character. */
+        }
+        return json_fail(decoding->parser, "unknown member \"%.*s\"", shown, unknown);
     }
     int forms = (json_object_get(root, "command") != NULL) +
                 (json_object_get(root, "args") != NULL) + (json_object_get(root, "multi") != NULL);

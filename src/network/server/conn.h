@@ -280,6 +280,7 @@ struct server {
     uint64_t gaps_count;        /* of all connections */
     uint64_t pooled_bytes;      /* of all slots */
     struct conn *ticked;        /* where server_tick goes on; NULL: at the first */
+    uint64_t ticks;             /* its calls so far */
     struct buffer_peaks peaks;  /* of its current round */
     struct conn **buckets;      /* hash table of the open connections by address */
     uint32_t buckets_count;     /* a power of two */

@@ -318,17 +318,6 @@ static void peaks_raise(struct buffer_peaks *peaks, struct conn_bytes bytes)
     peaks->output = bytes.output > peaks->output ? bytes.output : peaks->output;
 }
 
-/* A round begins at the first connection. */
-static void peaks_note(struct server *server, const struct conn *conn)
-{
-    if (conn == server->open.first) {
-        server->stats.recent_max = server->peaks;
-        server->peaks = (struct buffer_peaks){ 0 };
-    }
-    peaks_raise(&server->peaks, conn_bytes(conn));
-    peaks_raise(&server->stats.recent_max, conn_bytes(conn));
-}
-
 void server_tick(struct server *server, uint64_t now_ms)
 {
     server->now_ms = now_ms;
@@ -342,11 +331,16 @@ void server_tick(struct server *server, uint64_t now_ms)
     budget_tick(server);
     server_memory_tick(server);
     reserve_tick(server);
+    if (++server->ticks % TICKS_PER_ROUND == 0) {
+        server->stats.recent_max = server->peaks;
+        server->peaks = (struct buffer_peaks){ 0 };
+    }
     uint32_t visits = server->stats.clients / TICKS_PER_ROUND + 1;
     for (; visits > 0 && server->open.first != NULL; visits--) {
         struct conn *conn = server->ticked != NULL ? server->ticked : server->open.first;
         server->ticked = life_next(conn);
-        peaks_note(server, conn);
+        peaks_raise(&server->peaks, conn_bytes(conn));
+        peaks_raise(&server->stats.recent_max, conn_bytes(conn));
         if (server->options.soft_bytes == 0 || conn_check_output(conn)) {
             conn_tick(conn);
         }

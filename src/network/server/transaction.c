@@ -121,6 +121,7 @@ void transaction_end(struct conn_info *info)
     }
     buffer_free(&transaction->queue);
     buffer_free(&transaction->watches);
+    keys_set(info, 0);
     *transaction = (struct transaction){
         .awaited = transaction->awaited,
         .unwatched = transaction->unwatched + 1,

@@ -279,8 +279,13 @@ class Ours(Waiting):
         subscriber, watcher = self.connect(port), self.connect(port)
         for words in ("SUBSCRIBE", "a"), ("PSUBSCRIBE", "b*"), ("UNSUBSCRIBE", "a"):
             subscriber.call(*words)
-        for words in ("WATCH", "a", "b"), ("UNWATCH",), ("WATCH", "a"), ("WATCH", "b"):
-            watcher.call(*words)
+        for ending in ["UNWATCH"], ["MULTI", "EXEC"], ["MULTI", "DISCARD"], ["RESET"]:
+            watcher.call("WATCH", "a", "b")
+            for name in ending:
+                watcher.call(name)
+            self.assertEqual(counts(), (1, 0))
+        for key in "ab":
+            watcher.call("WATCH", key)
         self.assertEqual(counts(), (1, 1))
         subscriber.close()
         watcher.close()

@@ -343,6 +343,8 @@ TEST(long_strings_stand_wherever_short_ones_may)
     expect(slice_from("{\"args\":[{\"json\":{\"" LONG "\" :[\"" LONG "\\u0041\",-7]}}]}\n"),
            &open_limits, "[{\"" LONG "\":[\"" LONG "A\",-7]}];more");
     expect(slice_from("{\"" LONG "\":1}\n"), &open_limits, BAD("unknown member \"" LONG "\""));
+    expect(slice_from("{\"" LONG " and a cut \xc3\xa9\":1}\n"), &open_limits,
+           BAD("unknown member \"" LONG " and a cut \""));
     expect(slice_from("\"" LONG "\"\n"), &open_limits, BAD("a request must be a JSON object"));
 #undef LONG
 }
