@@ -314,14 +314,18 @@ TEST(a_pipeline_of_polls_logs_nothing)
 /* The follower has not heard of the job when the polls arrive. */
 TEST(a_poll_that_finds_a_job_takes_the_later_ones_along)
 {
-    struct several nodes = four(8, "readindex");
-    sim_net_clog(nodes.world, nodes.leader->node, nodes.first->node, 100 * (uint64_t)MS);
-    CHECK(begins(say(nodes.leader, "RPUSH {a}new job", 50), ":1"));
-    send_text(nodes.first, "LMOVE {a}new {a}taken LEFT LEFT\r\nRPOP {a}taken\r\n");
-    wait_ms(&nodes, 2);
-    CHECK_EQ(nodes.first->minidb->dispatch.local_reads.count, 2);
-    CHECK(begins(answers(nodes.first, 1000), "$3\r\njob\r\n$3\r\njob\r\n"));
-    several_free(&nodes);
+    for (uint64_t seed = 21; seed < 25; seed++) {
+        struct scene scene = scene_new(seed);
+        struct machine *asked = scene.witness;
+        asked->minidb->shard.consensus->options.heartbeat_ms = 600;
+        delay(&scene, scene.part, asked);
+        CHECK(begins(request(&scene, scene.part, "RPUSH {%p}new job", 50), ":1"));
+        CHECK_EQ(request(&scene, asked, "LMOVE {%p}new {%p}taken LEFT LEFT", 2)[0], '\0');
+        CHECK_EQ(request(&scene, asked, "RPOP {%p}taken", 2)[0], '\0');
+        CHECK_EQ(asked->minidb->dispatch.local_reads.count, 2);
+        CHECK(begins(answers(asked, 1000), "$3\r\njob\r\n$3\r\njob\r\n"));
+        several_free(&scene.nodes);
+    }
 }
 
 /* The push arrives while the pop waits for its index, and then finds the job of another client. */

@@ -660,7 +660,8 @@ TEST(reserved_blocks_read_as_zeros_and_are_allocated)
     CHECK(memcmp(bytes, wanted, SIZE) == 0);
     struct stat status;
     struct statfs system;
-    CHECK(fstat(file, &status) == 0 && fstatfs(file, &system) == 0);
+    CHECK_EQ(fstat(file, &status), 0);
+    CHECK_EQ(fstatfs(file, &system), 0);
     bool is_on_disk = system.f_type == EXT4_SUPER_MAGIC || system.f_type == XFS_SUPER_MAGIC;
     CHECK(!is_on_disk || status.st_blocks * 512 >= SIZE);
     CHECK_EQ(close(file), 0);
